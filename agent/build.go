@@ -278,7 +278,7 @@ func (m *member) buildRenewal() {
 func (m *member) buildAPI() {
 	m.api = nodeapi.New(m.ctx, nodeapi.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
-		Images: m.cfg.Images, TellImages: m.images.Tell, Remover: m.images.Remover,
+		Images: m.cfg.Images, TellImages: m.images.Tell, FindImage: m.images.FindImage, Files: m.cfg.Files, Remover: m.images.Remover,
 		Volumes: m.cfg.Volumes, Mover: m.mover,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		RouteStats: m.proxy.RouteStats, AimProxy: m.proxy.Aim, Dial: m.cfg.Dial, Witness: m.witness,

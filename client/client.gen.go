@@ -566,6 +566,11 @@ func (c *Client) CreateService(ctx context.Context, s *shoalv1.ServiceSpec) (*sh
 	return c.plain().CreateService(ctx, s)
 }
 
+// CreateServiceBy is CreateService for a whole request.
+func (c *Client) CreateServiceBy(ctx context.Context, req *shoalv1.CreateServiceRequest) (*shoalv1.Service, error) {
+	return c.plain().CreateServiceBy(ctx, req)
+}
+
 // CreateTask creates a task, with retries like CreateService.
 func (c *Client) CreateTask(ctx context.Context, req *shoalv1.CreateTaskRequest) (*shoalv1.Task, error) {
 	return c.plain().CreateTask(ctx, req)

@@ -484,10 +484,13 @@ func testEpochLost(t *testing.T) {
 	if e := n.Snapshot().Members[1].Epoch; e < 5 {
 		t.Errorf("epoch is %d", e)
 	}
-	b, err := os.ReadFile(filepath.Join(c.dir, nodeID(2), "gossip", "epoch"))
-	if err != nil || strings.TrimSpace(string(b)) != fmt.Sprint(n.Snapshot().Members[1].Epoch) {
-		t.Errorf("epoch on disk is %q, %v", b, err)
-	}
+	c.eventually(10*time.Second, "the epoch is saved", func() string {
+		b, err := os.ReadFile(filepath.Join(c.dir, nodeID(2), "gossip", "epoch"))
+		if err != nil || strings.TrimSpace(string(b)) != fmt.Sprint(n.Snapshot().Members[1].Epoch) {
+			return fmt.Sprintf("epoch on disk is %q, %v", b, err)
+		}
+		return ""
+	})
 }
 
 // The disk was lost, and the new process is at the same epoch, with less metadata

@@ -50,6 +50,8 @@ func TestWithRegistry(t *testing.T) {
 	run("DeployKeepsTasks", testDeployKeepsTasks)
 	run("PullAfterLoad", testPullAfterLoad)
 	run("LoadCompressed", testLoadCompressed)
+	run("LoadedBuild", testLoadedBuild)
+	run("FromLaptop", testFromLaptop)
 	run("OldCopyOfATag", testOldCopyOfATag) // cuts node1 off from the registry
 }
 

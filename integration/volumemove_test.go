@@ -121,7 +121,7 @@ func testReplicaStaysWithItsVolume(t *testing.T, s site) {
 	s.says("shoal events --since 1h --until 0s -f type=volume", "from=node3, phase=done, to=node2")
 	on("node2", 5)
 	s.ok("node1", "shoal node update --availability active node3")
-	s.ok("node1", "shoal node update --availability drain node2")
+	s.drainBesideClients("node2")
 	on("node3", 6)
 	s.ok("node1", "shoal node update --availability active node1")
 

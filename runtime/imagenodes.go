@@ -24,6 +24,8 @@ type ImageSource struct {
 	Worker, WorkerDigest string
 	// Pulled is when a manager last pulled the image under this name; zero if one loaded it.
 	Pulled time.Time
+	// Loaded is when a manager last loaded it under this name; zero with Pulled, and from a leader that doesn't tell.
+	Loaded time.Time
 }
 
 // ImagePart is a blob of an image: an index, a manifest, a configuration or a layer.

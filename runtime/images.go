@@ -61,6 +61,12 @@ type ImageResolver interface {
 	ResolveImage(ctx context.Context, image, auth string) (ResolvedImage, error)
 }
 
+// ImageDater tells how old a registry's images are. [Images] may have it.
+type ImageDater interface {
+	// ImageBuilt returns when an image with a digest was built, or the zero time if the image doesn't tell.
+	ImageBuilt(ctx context.Context, image, auth string) (time.Time, error)
+}
+
 // ImageTagger gives images further names. [Images] may have it.
 type ImageTagger interface {
 	// TagImage names an image so, besides. Another image that has the name loses it, and stays without a tag.

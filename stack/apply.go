@@ -237,6 +237,9 @@ func (d *deployment) change(ctx context.Context, v *servicePlan, take, leave []p
 	if err == nil {
 		err = ended(ctx, d.c, ending)
 	}
+	if err == nil {
+		err = d.awaitWriters(ctx, v)
+	}
 	if err != nil {
 		return nil, err
 	}

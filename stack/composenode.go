@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -92,10 +93,25 @@ func (p *Plan) findHomes(ctx context.Context, now cluster) error {
 		}
 		p.homes[v.Spec.Name], first = node, cmp.Or(first, node)
 	}
+	for _, name := range slices.Sorted(maps.Keys(now.services)) { // a renamed service finds the files of its predecessor
+		if s := now.services[name].GetSpec(); s.GetLabels()[LabelStack] == p.objects.Stack && len(writtenBy(s.GetTask())) > 0 {
+			first = cmp.Or(first, homeIn(s.GetConstraints()))
+		}
+	}
 	for name, node := range p.homes {
 		p.homes[name] = cmp.Or(node, first, names[p.node])
 	}
 	return nil
+}
+
+// homeIn returns the node that some constraints make a service's home, or "".
+func homeIn(constraints []string) string {
+	for _, c := range constraints {
+		if node, ok := strings.CutPrefix(c, homeConstraint); ok {
+			return node
+		}
+	}
+	return ""
 }
 
 // nodeOf returns the name of the node that a service is constrained to, or else of its newest task's node. It returns ""
@@ -104,10 +120,8 @@ func (p *Plan) nodeOf(ctx context.Context, is *shoalv1.Service, names map[string
 	if is == nil {
 		return "", nil
 	}
-	for _, c := range is.GetSpec().GetConstraints() {
-		if node, ok := strings.CutPrefix(c, homeConstraint); ok {
-			return node, nil
-		}
+	if node = homeIn(is.GetSpec().GetConstraints()); node != "" {
+		return node, nil
 	}
 	tasks, err := p.c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: is.Id, All: true})
 	slices.SortFunc(tasks, func(a, b *shoalv1.Task) int { return cmp.Compare(b.CreatedMs, a.CreatedMs) })

@@ -3,8 +3,6 @@ package stack
 import (
 	"fmt"
 	"maps"
-	"path"
-	"regexp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -76,23 +74,22 @@ func (p *Plan) givesUp(h holding) bool {
 
 // handOver plans how ports and data pass from one service to another.
 func (p *Plan) handOver(now cluster) {
-	held, users, givenUp := now.published(), map[string][]string{}, p.routesGivenUp(now)
-	for _, name := range slices.Sorted(maps.Keys(p.pruned)) {
-		for _, what := range exclusive(p.pruned[name].Spec) {
-			users[what] = append(users[what], name)
-		}
+	held, givenUp := now.published(), p.routesGivenUp(now)
+	pruned, uses := slices.Sorted(maps.Keys(p.pruned)), map[string][]string{}
+	for _, name := range pruned {
+		uses[name] = exclusive(p.pruned[name].GetSpec())
 	}
 	for _, v := range p.order {
 		if !v.updated {
 			continue
 		}
 		had := exclusive(v.is.GetSpec())
-		for _, what := range exclusive(api.ServiceSpec(v.want)) {
-			for _, name := range users[what] {
-				if !slices.Contains(had, what) && !slices.Contains(v.follows, name) {
-					v.follows = append(v.follows, name)
-					v.fields = append(v.fields, fmt.Sprintf("starts after %s has ended: both use %s", name, what))
-				}
+		gains := slices.DeleteFunc(exclusive(api.ServiceSpec(v.want)), func(what string) bool { return slices.Contains(had, what) })
+		gains = append(gains, v.gains()...)
+		for _, name := range pruned {
+			if what := common(gains, uses[name]); what != "" {
+				v.follows = append(v.follows, name)
+				v.fields = append(v.fields, fmt.Sprintf("starts after %s has ended: both use %s", name, what))
 			}
 		}
 		for _, port := range v.want.Ports {
@@ -133,30 +130,12 @@ func (p *Plan) reaches(n rollout.Need, service string, seen map[string]bool) boo
 	return slices.ContainsFunc(p.services[n.Service].needs, func(n rollout.Need) bool { return p.reaches(n, service, seen) })
 }
 
-// sharedPath matches what many services mount at once, often without :ro, and what holds no data: sockets, devices,
-// the kernel's files and the time zone.
-var sharedPath = regexp.MustCompile(`[._](sock|socket)$|^/(proc|sys)(/|$)|^/dev(/[^/]+)?$|^/etc/(localtime|timezone)$`)
-
 // exclusive names what a service can't share with its successor: two databases destroy the files
 // that both write to, and only one program can listen on a port of the node.
 func exclusive(s *shoalv1.ServiceSpec) []string {
-	out := writtenBy(s)
+	out := writtenBy(s.GetTask())
 	if slices.ContainsFunc(s.GetNetworks(), func(a *shoalv1.NetworkAttachment) bool { return a.Network == spec.HostNetwork }) {
 		out = append(out, "the network "+spec.HostNetwork)
-	}
-	return out
-}
-
-// writtenBy names the volumes and directories in which a service keeps data.
-func writtenBy(s *shoalv1.ServiceSpec) (out []string) {
-	for _, m := range api.ToContainer(s.GetTask().GetContainer()).Mounts {
-		switch {
-		case m.ReadOnly || m.Source == "":
-		case m.Type == spec.MountVolume:
-			out = append(out, "volume "+m.Source)
-		case m.Type == spec.MountBind && !sharedPath.MatchString(path.Clean(m.Source)):
-			out = append(out, path.Clean(m.Source))
-		}
 	}
 	return out
 }

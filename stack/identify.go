@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
+	"github.com/shoalnet/shoal/spec"
 )
 
 type networkRequest = network.CreateRequest
@@ -46,6 +49,19 @@ func (c cluster) identified(s swarm.ServiceSpec) (out swarm.ServiceSpec, warning
 	return out, warnings, nil
 }
 
+// resolvePolicy says whether a service of the files wants the loaded image or the registry's, if its tag has both.
+func resolvePolicy(s types.ServiceConfig) string {
+	switch {
+	case s.PullPolicy == types.PullPolicyAlways:
+		return spec.PullAlways
+	case s.PullPolicy == types.PullPolicyNever:
+		return spec.PullNever
+	case s.PullPolicy == types.PullPolicyBuild, s.Build != nil:
+		return api.PullBuild
+	}
+	return ""
+}
+
 // resolved is what a registry said of an image.
 type resolved struct {
 	answer *shoalv1.ImageResolveResponse
@@ -56,41 +72,46 @@ type resolved struct {
 // image is a service's image with the digest that it has now. If its registry doesn't answer,
 // a service keeps the one that it has, rather than have its tasks replaced. Each image is looked
 // up once, so the deploy uses the digests that were checked.
-func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth string) (image, warning string) {
+func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth string) (image, warning string, _ error) {
 	image = v.Spec.TaskTemplate.ContainerSpec.Image
 	present := is.GetSpec().GetTask().GetContainer().GetImage()
 	same := is != nil && client.Pins(present, image)
 	if same && (p.settings.Resolve == ResolveChanged || p.settings.Resolve == ResolveNever) {
-		return present, ""
+		return present, "", nil
 	}
 	if image == "" || p.settings.Resolve == ResolveNever || strings.Contains(image, "@") {
-		return image, ""
+		return image, "", nil
 	}
-	r, ok := p.images[image]
+	key := image + " " + v.pull
+	r, ok := p.images[key]
 	if !ok {
-		resp, err := p.c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth})
+		resp, err := p.c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth, Pull: v.pull})
 		if err == nil {
 			r.answer = resp
 		}
 		r.why = cmp.Or(r.answer.GetRegistryError(), reason(err))
-		p.images[image] = r
+		p.images[key] = r
 	}
 	_, digest, _ := strings.Cut(r.answer.GetRef(), "@")
+	pulled := digest != "" && !r.answer.GetLoaded()
 	switch {
+	case v.onlyBuilt && pulled && !client.Pins(present, r.answer.GetRef()):
+		return "", "", fmt.Errorf("its pull_policy is build, but image %s is not loaded, and a registry has one of that name: "+
+			"load your build with 'shoal image load', or remove pull_policy to run the registry's", image)
 	case digest != "" && !p.c.KeepsImage(ctx, is, r.answer):
 		if !r.warned {
 			warning, r.warned = imagecheck.StandIn(r.answer), true
-			p.images[image] = r
+			p.images[key] = r
 		}
-		return image + "@" + digest, warning
+		return image + "@" + digest, warning, nil
 	case same:
-		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name)
-	case r.warned:
-		return image, ""
+		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name), nil
+	case r.warned, v.pull == spec.PullNever:
+		return image, "", nil
 	}
 	r.warned = true
-	p.images[image] = r
-	return image, fmt.Sprintf("image %s can't be resolved (%s): each node pulls it for itself, and they may get different ones", image, r.why)
+	p.images[key] = r
+	return image, fmt.Sprintf("image %s can't be resolved (%s): each node pulls it for itself, and they may get different ones", image, r.why), nil
 }
 
 func reason(err error) string {

@@ -79,13 +79,15 @@ type Service struct {
 	// Canary makes a deploy start a new version of the service as a canary. It may be nil.
 	Canary *spec.CanaryRequest `json:"-"`
 
-	chosen   []chosenAddress
-	macs     []chosenAddress
-	platform string // as the file names it
+	chosen    []chosenAddress
+	macs      []chosenAddress
+	onlyBuilt bool                 // its pull_policy is build
+	pull      string               // the policy of an ImageResolveRequest
+	platform  string               // as the file names it
+	tie       string               // see File.tie
+	former    *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
 
-	namesPause bool                 // the file says whether its schedule is paused
-	tie        string               // see File.tie
-	former     *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
+	namesPause bool // the file says whether its schedule is paused
 }
 
 // located adds to an error which service it is about, and where that is.

@@ -80,6 +80,7 @@ type Plan struct {
 	pruned   map[string]*shoalv1.Service
 	first    []string // pruned services that are removed before anything is created
 
+	disks *disks
 	homes map[string]string // the nodes of a Compose project's services: see composenode.go
 }
 
@@ -198,6 +199,11 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	if err := p.findHomes(ctx, now); err != nil {
 		return p, err
 	}
+	p.disks = newDisks(c, now, p.node)
+	if err := p.fitLocalMounts(ctx, now); err != nil {
+		return p, err
+	}
+	o = p.objects
 	var errs []error
 	if o.file != nil {
 		errs = append(errs, o.file.checkExternalGuards(o.Stack, now))
@@ -235,7 +241,7 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 		}
 	}
 	errs = append(errs, p.others(ctx, now), p.dependencies(), p.checkVolumes(ctx, now), p.checkRunningValues(now),
-		p.checkGuests(ctx, now), p.checkWriters(now), p.checkExternalVolumes(ctx, now))
+		p.checkGuests(ctx, now), p.checkWriters(now), p.checkEmptyData(ctx))
 	if joined(errs...) == nil { // each service has its routes
 		errs = append(errs, p.checkGuards(now))
 	}
@@ -507,6 +513,9 @@ func (p *Plan) retry(ctx context.Context, v *servicePlan) error {
 	if u := api.ToUpdateStatus(v.is.UpdateStatus); u.Paused() && !v.updated {
 		v.updated, v.fields = true, []string{"resumes: " + u.Message}
 	}
+	if v.want.Job() && p.objects.former != nil {
+		return nil // a rollback runs no job
+	}
 	if v.want.Scheduled() || v.want.Job() && v.is.Completed == v.is.ToComplete ||
 		!v.want.Job() && int(v.is.Running) >= client.Desired(v.is) {
 		return nil
@@ -566,7 +575,10 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 			return out, nil, err
 		}
 	}
-	image, warning := p.image(ctx, v, is, auth)
+	image, warning, err := p.image(ctx, v, is, auth)
+	if err != nil {
+		return out, nil, v.located(err)
+	}
 	if warning != "" {
 		warnings = append(warnings, warning)
 	}

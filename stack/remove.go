@@ -90,14 +90,22 @@ const endPatience = 2 * time.Minute
 
 // ended waits for the end of the tasks of services. Tasks on nodes that are down count as ended.
 func ended(ctx context.Context, c *client.Client, services map[string]bool) error {
-	for began := time.Now(); len(services) > 0; {
+	if len(services) == 0 {
+		return nil
+	}
+	return awaitEnd(ctx, c, func(t *shoalv1.Task) bool { return services[t.GetService()] })
+}
+
+// awaitEnd waits for the end of the tasks that a function chooses.
+func awaitEnd(ctx context.Context, c *client.Client, chosen func(*shoalv1.Task) bool) error {
+	for began := time.Now(); ; {
 		tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{})
 		if err != nil && (!client.IsRetryable(err) || time.Since(began) > endPatience) {
 			return err
 		}
-		tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return !services[t.Service] || client.Ended(t) })
+		tasks = slices.DeleteFunc(tasks, func(t *shoalv1.Task) bool { return !chosen(t) || client.Ended(t) })
 		if err == nil && len(tasks) == 0 {
-			break
+			return nil
 		}
 		for _, t := range tasks {
 			if time.Since(began) > endPatience+time.Duration(t.GetSpec().GetStopGraceMs())*time.Millisecond {
@@ -108,5 +116,4 @@ func ended(ctx context.Context, c *client.Client, services map[string]bool) erro
 			return ctx.Err()
 		}
 	}
-	return nil
 }

@@ -88,7 +88,7 @@ func formerObjects(f *shoalv1.ShowFormerDeployResponse) *Objects {
 	return o
 }
 
-// formerOrder returns the depends_on of a record. Each entry is optional: an old migration often fails on newer data, and
+// formerOrder returns the depends_on of a record. Each entry is optional: an old version may fail on newer data, and
 // must not keep the other services from going back. The entries of a service precede those on it, so one that comes
 // later could close a cycle, and is dropped.
 func formerOrder(f *shoalv1.ShowFormerDeployResponse) map[string][]Dependency {

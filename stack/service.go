@@ -95,7 +95,8 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	}
 	out.Own = func(to *spec.ServiceSpec) { _ = own.set(to) } // the last step has found no error
 	out.chosen, out.macs = f.chosenAddresses(stack, s), f.chosenMACs(stack, s)
-	out.platform, out.namesPause = s.Platform, namesPause(d)
+	out.platform, out.pull, out.onlyBuilt = s.Platform, resolvePolicy(s), s.PullPolicy == types.PullPolicyBuild
+	out.namesPause = namesPause(d)
 	out.Place, out.tie = f.sources.Place("services", s.Name), f.tie(s)
 	return out, nil
 }

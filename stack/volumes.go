@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
@@ -25,37 +23,6 @@ func (v *servicePlan) mounts() []spec.Mount {
 	return api.ToContainer(v.file.deployed(v.is).GetSpec().GetTask().GetContainer()).Mounts
 }
 
-// checkWriters fails if a service gets data which a leftover service writes to. It warns if one gets other data at a path.
-func (p *Plan) checkWriters(now cluster) error {
-	var errs []error
-	writers := map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(now.services)) {
-		s, v := now.services[name], p.services[name]
-		left := s.GetSpec().GetLabels()[LabelStack] == p.objects.Stack && p.pruned[name] == nil && (v == nil || v.file == nil)
-		if left && !p.objects.former.had(s) && (s.Running > 0 || client.Desired(s) > 0) {
-			for _, what := range writtenBy(s.Spec) {
-				writers[what] = append(writers[what], name)
-			}
-		}
-	}
-	for _, v := range p.order {
-		if v.file == nil || !v.updated || p.settings.Import {
-			continue
-		}
-		for _, w := range docker.ReplacedMounts(v.mounts(), v.want.Task.Mounts) {
-			p.Warnings = append(p.Warnings, v.file.located(errors.New(w)).Error())
-		}
-		had := writtenBy(v.is.GetSpec())
-		for _, what := range writtenBy(api.ServiceSpec(v.want)) {
-			if others := writers[what]; len(others) > 0 && !slices.Contains(had, what) && !v.want.SharesFiles {
-				errs = append(errs, v.file.located(fmt.Errorf("service %s isn't in the files, and also writes to %s: two writers can "+
-					"destroy the data: deploy with --prune; if both may write, set deploy.x-shoal.single-writer: false", spec.Few(others), what)))
-			}
-		}
-	}
-	return joined(errs...)
-}
-
 // volumeListTimeout bounds the wait for one node's list of volumes.
 const volumeListTimeout = 10 * time.Second
 
@@ -65,14 +32,6 @@ type volumeCheck struct {
 	nodes  map[string]*shoalv1.NodeInfo // by ID
 	copies []*shoalv1.VolumeCopy
 	lists  map[string][]*shoalv1.Volume // by the IDs of the nodes that were asked
-}
-
-func (p *Plan) newVolumeCheck(ctx context.Context, now cluster) (*volumeCheck, error) {
-	listed, err := p.c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
-	return &volumeCheck{
-		Plan: p, copies: listed.GetCopies(), lists: map[string][]*shoalv1.Volume{},
-		nodes: byName(slices.Collect(maps.Values(now.nodes)), (*shoalv1.NodeInfo).GetId),
-	}, err
 }
 
 // checkVolumes fails if a service asks for a driver or options that its existing volume doesn't have. A node keeps
@@ -92,10 +51,12 @@ func (p *Plan) checkVolumes(ctx context.Context, now cluster) error {
 				continue
 			}
 			if c == nil {
-				var err error
-				if c, err = p.newVolumeCheck(ctx, now); err != nil {
+				listed, err := p.c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+				if err != nil {
 					return err
 				}
+				c = &volumeCheck{Plan: p, copies: listed.Copies, lists: map[string][]*shoalv1.Volume{},
+					nodes: byName(slices.Collect(maps.Values(now.nodes)), (*shoalv1.NodeInfo).GetId)}
 			}
 			errs = append(errs, c.check(ctx, v, m, old, changed))
 		}
@@ -178,15 +139,6 @@ func (c *volumeCheck) isAnothers(is *shoalv1.Volume) bool {
 	})
 }
 
-// mayRunOn reports whether a service's constraints allow a node.
-func (v *servicePlan) mayRunOn(info *shoalv1.NodeInfo) bool {
-	node, err := api.ToNode(info)
-	return err != nil || !slices.ContainsFunc(v.want.Constraints, func(text string) bool {
-		c, err := spec.ParseConstraint(text)
-		return err == nil && !c.Match(node)
-	})
-}
-
 // nodesWith returns the IDs of the service's possible nodes that have a volume, or a task of the service.
 func (c *volumeCheck) nodesWith(ctx context.Context, v *servicePlan, name *regexp.Regexp) ([]string, error) {
 	nodes := map[string]bool{}
@@ -205,7 +157,7 @@ func (c *volumeCheck) nodesWith(ctx context.Context, v *servicePlan, name *regex
 		}
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id string) bool {
-		return c.nodes[id] == nil || !v.mayRunOn(c.nodes[id])
+		return c.nodes[id] == nil || !allows(v.want.Constraints, c.nodes[id])
 	}), nil
 }
 

@@ -125,7 +125,7 @@ func (p *plan) update(ctx context.Context, c *client.Client, svc *shoalv1.Servic
 func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, image, auth string) string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
 	defer cancel()
-	resp, err := c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth})
+	resp, err := c.Node.ImageResolve(ctx, &shoalv1.ImageResolveRequest{Image: image, Auth: auth, Pull: svc.GetSpec().GetTask().GetContainer().GetPull()})
 	if err != nil {
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so it may not exist or differ between nodes: "+prose.Short(client.Message(err)))
 		return image
@@ -136,6 +136,8 @@ func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, 
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so the service keeps the one that it has: "+prose.Short(resp.RegistryError))
 	} else if why := resp.GetRegistryError(); why != "" {
 		p.Warnings = append(p.Warnings, "The image can't be looked up, so the cluster's copy is used, which may be out of date: "+prose.Short(why))
+	} else if resp.GetOverrules() {
+		p.Warnings = append(p.Warnings, "The loaded image is used. The registry has another one, which isn't known to be newer.")
 	}
 	return p.Image
 }

@@ -53,3 +53,14 @@ func (s *State) lostText(v *service, t *task) string {
 func (s *State) staysLost(v *service, t *task) bool {
 	return s.rules >= levels.V1_2 && v.Spec.Global() && t.Status.State == spec.TaskLost
 }
+
+// waiveLostTasks keeps the tasks that were lost before the upgrade from holding their jobs up.
+func waiveLostTasks(s *State) {
+	for _, v := range s.services {
+		for _, t := range v.tasks {
+			if s.mayWorkOn(v, t) {
+				v.past.Waived = max(v.past.Waived, t.seq)
+			}
+		}
+	}
+}

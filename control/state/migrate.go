@@ -8,4 +8,5 @@ var migrations = []func(*State){
 	migrateVolumes,
 	keepGuests,
 	markOpenRoutes,
+	waiveLostTasks,
 }

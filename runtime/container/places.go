@@ -50,8 +50,13 @@ func ownPlaces(b runtime.Box) []place {
 		out[i].optional = true
 	}
 	if b.Blobs != "" {
-		for _, m := range runtime.BlobMounts(b.Spec, b.Blobs) {
-			add(m.Path, m.File, "bind", "rprivate", "ro", "nosuid", "nodev", "noexec")
+		refs := slices.Concat(b.Spec.Secrets, b.Spec.Configs)
+		for i, m := range runtime.BlobMounts(b.Spec, b.Blobs) {
+			run := "noexec"
+			if refs[i].FileMode()&0o111 != 0 { // as of a script
+				run = "exec"
+			}
+			add(m.Path, m.File, "bind", "rprivate", "ro", "nosuid", "nodev", run)
 		}
 	}
 	return out

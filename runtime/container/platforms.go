@@ -58,24 +58,29 @@ func (e *Executor) ImagePlatforms(ctx context.Context, image, auth string) ([]st
 }
 
 func (e *Executor) platformsAtRegistry(ctx context.Context, name, auth string) ([]string, error) {
+	top, open, err := e.atRegistry(ctx, name, auth)
+	if err != nil {
+		return nil, err
+	}
+	return platformsOf(top.Digest, open)
+}
+
+// atRegistry returns the index or manifest of a registry's image, and the way to its parts.
+func (e *Executor) atRegistry(ctx context.Context, name, auth string) (top ocispec.Descriptor, _ partOpener, _ error) {
 	res, err := e.resolver(ctx, name, auth, &transfer{})
 	if err != nil {
-		return nil, err
+		return top, nil, err
 	}
-	_, top, err := res.Resolve(ctx, name)
-	if err != nil {
-		return nil, err
+	if _, top, err = res.Resolve(ctx, name); err != nil {
+		return top, nil, err
 	}
 	fetcher, err := res.Fetcher(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return platformsOf(top.Digest, func(d ocispec.Descriptor) (io.ReadCloser, error) {
+	return top, func(d ocispec.Descriptor) (io.ReadCloser, error) {
 		if d.Digest == top.Digest {
 			d = top
 		}
 		return fetcher.Fetch(ctx, d)
-	})
+	}, err
 }
 
 // platformsOf reads them from an image's index, or else from its configuration.

@@ -177,6 +177,9 @@ func (a *Server) ImageResolve(ctx context.Context, req *shoalv1.ImageResolveRequ
 	if err := spec.ValidateImage(req.Image); err != nil {
 		return nil, apierr.Invalid("%s", err)
 	}
+	if req.GetPull() == spec.PullNever && !strings.Contains(req.GetImage(), "@") {
+		return a.resolveHeld(ctx, req.GetImage())
+	}
 	var found runtime.ResolvedImage
 	if r, ok := s.(runtime.ImageResolver); ok {
 		found, err = r.ResolveImage(ctx, req.Image, req.Auth)
@@ -192,6 +195,8 @@ func (a *Server) ImageResolve(ctx context.Context, req *shoalv1.ImageResolveRequ
 	}
 	if !found.Pulled.IsZero() {
 		resp.PulledMs = found.Pulled.UnixMilli()
+	} else if !found.Loaded {
+		a.preferLoaded(ctx, req, resp)
 	}
 	return resp, nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
+	"github.com/shoalnet/shoal/internal/kernel/fstab"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/peer"
@@ -65,9 +66,12 @@ type Config struct {
 
 	Images     runtime.Images        // nil: the node runs no containers
 	TellImages func(context.Context) // waits until the leader knows the node's images
-	Remover    *imagesnode.Remover   // of Images; nil: the node is in no cluster
-	Volumes    *volume.Store         // may be nil
-	Mover      *mover.Mover
+	// FindImage returns the managers' image of a tag. It is nil in no cluster.
+	FindImage func(ctx context.Context, image string) (runtime.ImageSource, error)
+	Files     fstab.Machine
+	Remover   *imagesnode.Remover // of Images; nil: the node is in no cluster
+	Volumes   *volume.Store       // may be nil
+	Mover     *mover.Mover
 
 	Kernel  *kernel.Reader
 	Tracer  trace.Walker // may be nil

@@ -17531,6 +17531,7 @@ type FindImageResponse struct {
 	Worker        string `protobuf:"bytes,4,opt,name=worker,proto3" json:"worker,omitempty"`
 	WorkerDigest  string `protobuf:"bytes,5,opt,name=worker_digest,json=workerDigest,proto3" json:"worker_digest,omitempty"`
 	PulledMs      int64  `protobuf:"varint,6,opt,name=pulled_ms,json=pulledMs,proto3" json:"pulled_ms,omitempty"` // when a manager last pulled it under this name; 0 if one loaded it
+	LoadedMs      int64  `protobuf:"varint,7,opt,name=loaded_ms,json=loadedMs,proto3" json:"loaded_ms,omitempty"` // when a manager last loaded it under this name; 0 with pulled_ms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17603,6 +17604,13 @@ func (x *FindImageResponse) GetWorkerDigest() string {
 func (x *FindImageResponse) GetPulledMs() int64 {
 	if x != nil {
 		return x.PulledMs
+	}
+	return 0
+}
+
+func (x *FindImageResponse) GetLoadedMs() int64 {
+	if x != nil {
+		return x.LoadedMs
 	}
 	return 0
 }
@@ -23127,9 +23135,12 @@ func (x *ImagePushResponse) GetSize() int64 {
 }
 
 type ImageResolveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Image         string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	Auth          string                 `protobuf:"bytes,2,opt,name=auth,proto3" json:"auth,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	Auth  string                 `protobuf:"bytes,2,opt,name=auth,proto3" json:"auth,omitempty"`
+	// Decides between a registry's image and a loaded one. always: the registry's. build: the loaded one. never: the
+	// managers' image, without asking a registry. Else the loaded one, unless the registry's was built after the load.
+	Pull          string `protobuf:"bytes,3,opt,name=pull,proto3" json:"pull,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -23178,6 +23189,13 @@ func (x *ImageResolveRequest) GetAuth() string {
 	return ""
 }
 
+func (x *ImageResolveRequest) GetPull() string {
+	if x != nil {
+		return x.Pull
+	}
+	return ""
+}
+
 type ImageResolveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ref   string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"` // with the digest
@@ -23186,6 +23204,7 @@ type ImageResolveResponse struct {
 	PulledMs      int64  `protobuf:"varint,2,opt,name=pulled_ms,json=pulledMs,proto3" json:"pulled_ms,omitempty"`
 	RegistryError string `protobuf:"bytes,3,opt,name=registry_error,json=registryError,proto3" json:"registry_error,omitempty"` // also set if ref is a loaded image, and the registry has timed out or failed
 	Loaded        bool   `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`                                   // ref is an image that was loaded or built, and not the registry's
+	Overrules     bool   `protobuf:"varint,5,opt,name=overrules,proto3" json:"overrules,omitempty"`                             // the registry has another image, and the request hasn't said which one it wants
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -23244,6 +23263,13 @@ func (x *ImageResolveResponse) GetRegistryError() string {
 func (x *ImageResolveResponse) GetLoaded() bool {
 	if x != nil {
 		return x.Loaded
+	}
+	return false
+}
+
+func (x *ImageResolveResponse) GetOverrules() bool {
+	if x != nil {
+		return x.Overrules
 	}
 	return false
 }
@@ -24125,6 +24151,94 @@ func (x *Volume) GetNeeded() bool {
 	return false
 }
 
+type StatPathRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatPathRequest) Reset() {
+	*x = StatPathRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatPathRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatPathRequest) ProtoMessage() {}
+
+func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatPathRequest.ProtoReflect.Descriptor instead.
+func (*StatPathRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+}
+
+func (x *StatPathRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type StatPathResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // missing, file, directory, empty directory or other
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatPathResponse) Reset() {
+	*x = StatPathResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatPathResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatPathResponse) ProtoMessage() {}
+
+func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatPathResponse.ProtoReflect.Descriptor instead.
+func (*StatPathResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+}
+
+func (x *StatPathResponse) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 type VolumeListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Needs         bool                   `protobuf:"varint,1,opt,name=needs,proto3" json:"needs,omitempty"`  // ask the managers which volumes services return to
@@ -24135,7 +24249,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24147,7 +24261,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24160,7 +24274,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -24190,7 +24304,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24202,7 +24316,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24215,7 +24329,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -24265,7 +24379,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24277,7 +24391,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24290,7 +24404,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -24330,7 +24444,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24342,7 +24456,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24355,7 +24469,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -24375,7 +24489,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24387,7 +24501,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24400,7 +24514,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -24425,7 +24539,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24437,7 +24551,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24450,7 +24564,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
 }
 
 type VolumeExportRequest struct {
@@ -24464,7 +24578,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24476,7 +24590,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24489,7 +24603,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -24526,7 +24640,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24538,7 +24652,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24551,7 +24665,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -24599,7 +24713,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24611,7 +24725,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24624,7 +24738,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -24649,7 +24763,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24661,7 +24775,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24674,7 +24788,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
 }
 
 type VolumeReadRequest struct {
@@ -24690,7 +24804,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24702,7 +24816,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24715,7 +24829,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -24763,7 +24877,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24775,7 +24889,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24788,7 +24902,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -24817,7 +24931,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24829,7 +24943,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24842,7 +24956,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -24876,7 +24990,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24888,7 +25002,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24901,7 +25015,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -24919,7 +25033,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24931,7 +25045,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24944,7 +25058,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
 }
 
 type InfoRequest struct {
@@ -24955,7 +25069,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24967,7 +25081,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24980,7 +25094,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
 }
 
 type InfoResponse struct {
@@ -25022,7 +25136,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25034,7 +25148,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25047,7 +25161,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -25274,7 +25388,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25286,7 +25400,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25299,7 +25413,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
 }
 
 func (x *Machine) GetSystem() string {
@@ -25359,7 +25473,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25371,7 +25485,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25384,7 +25498,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -25486,7 +25600,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25498,7 +25612,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25511,7 +25625,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -25581,7 +25695,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25593,7 +25707,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25606,7 +25720,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -25683,7 +25797,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25695,7 +25809,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25708,7 +25822,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -25743,7 +25857,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25755,7 +25869,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25768,7 +25882,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -25793,7 +25907,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25805,7 +25919,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25818,7 +25932,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
 }
 
 type DoctorRequest struct {
@@ -25829,7 +25943,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25841,7 +25955,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25854,7 +25968,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
 }
 
 type DoctorResponse struct {
@@ -25867,7 +25981,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25879,7 +25993,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25892,7 +26006,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -25921,7 +26035,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25933,7 +26047,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25946,7 +26060,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
 }
 
 func (x *MeshNode) GetKey() []byte {
@@ -25987,7 +26101,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25999,7 +26113,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26012,7 +26126,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
 }
 
 func (x *Way) GetNode() string {
@@ -26080,7 +26194,7 @@ type EnableMeshRequest struct {
 
 func (x *EnableMeshRequest) Reset() {
 	*x = EnableMeshRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26092,7 +26206,7 @@ func (x *EnableMeshRequest) String() string {
 func (*EnableMeshRequest) ProtoMessage() {}
 
 func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26105,7 +26219,7 @@ func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
 func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
 }
 
 func (x *EnableMeshRequest) GetLook() bool {
@@ -26124,7 +26238,7 @@ type EnableMeshResponse struct {
 
 func (x *EnableMeshResponse) Reset() {
 	*x = EnableMeshResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26136,7 +26250,7 @@ func (x *EnableMeshResponse) String() string {
 func (*EnableMeshResponse) ProtoMessage() {}
 
 func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26149,7 +26263,7 @@ func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
 }
 
 func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
@@ -26170,7 +26284,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26182,7 +26296,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26223,7 +26337,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26235,7 +26349,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26280,7 +26394,7 @@ type Runs_Run struct {
 
 func (x *Runs_Run) Reset() {
 	*x = Runs_Run{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26292,7 +26406,7 @@ func (x *Runs_Run) String() string {
 func (*Runs_Run) ProtoMessage() {}
 
 func (x *Runs_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26374,7 +26488,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26386,7 +26500,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26469,7 +26583,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26481,7 +26595,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26521,7 +26635,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26533,7 +26647,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26575,7 +26689,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26587,7 +26701,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26642,7 +26756,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26654,7 +26768,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26701,7 +26815,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26713,7 +26827,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26753,7 +26867,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26765,7 +26879,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26807,7 +26921,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26819,7 +26933,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[409]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26875,7 +26989,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26887,7 +27001,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26941,7 +27055,7 @@ type AssignmentsResponse_Dismissal struct {
 
 func (x *AssignmentsResponse_Dismissal) Reset() {
 	*x = AssignmentsResponse_Dismissal{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26953,7 +27067,7 @@ func (x *AssignmentsResponse_Dismissal) String() string {
 func (*AssignmentsResponse_Dismissal) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[412]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26993,7 +27107,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27005,7 +27119,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27046,7 +27160,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27058,7 +27172,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27113,7 +27227,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27125,7 +27239,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27218,7 +27332,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27230,7 +27344,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27297,7 +27411,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27309,7 +27423,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27374,7 +27488,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27386,7 +27500,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27448,7 +27562,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27460,7 +27574,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27503,7 +27617,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27515,7 +27629,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27574,7 +27688,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27586,7 +27700,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27666,7 +27780,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27678,7 +27792,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27740,7 +27854,7 @@ type AttemptResponse_Result struct {
 
 func (x *AttemptResponse_Result) Reset() {
 	*x = AttemptResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27752,7 +27866,7 @@ func (x *AttemptResponse_Result) String() string {
 func (*AttemptResponse_Result) ProtoMessage() {}
 
 func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27803,7 +27917,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27815,7 +27929,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[432]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27885,7 +27999,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27897,7 +28011,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27974,7 +28088,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27986,7 +28100,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28184,7 +28298,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28196,7 +28310,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28253,7 +28367,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28265,7 +28379,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28327,7 +28441,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28339,7 +28453,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28389,7 +28503,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28401,7 +28515,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28475,7 +28589,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28487,7 +28601,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28618,7 +28732,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28630,7 +28744,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28675,7 +28789,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[445]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28687,7 +28801,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[445]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28762,7 +28876,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28774,7 +28888,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28818,7 +28932,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28830,7 +28944,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28843,7 +28957,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -28903,7 +29017,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28915,7 +29029,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28928,7 +29042,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -28990,7 +29104,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29002,7 +29116,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29015,7 +29129,7 @@ func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369, 0}
 }
 
 func (x *EnableMeshResponse_Outside) GetNode() string {
@@ -30710,14 +30824,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10FindImageRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x16\n" +
-	"\x06reader\x18\x03 \x01(\tR\x06reader\"\xb3\x01\n" +
+	"\x06reader\x18\x03 \x01(\tR\x06reader\"\xd0\x01\n" +
 	"\x11FindImageResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x16\n" +
 	"\x06permit\x18\x03 \x01(\fR\x06permit\x12\x16\n" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
 	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\x12\x1b\n" +
-	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\"\xae\x02\n" +
+	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\x12\x1b\n" +
+	"\tloaded_ms\x18\a \x01(\x03R\bloadedMs\"\xae\x02\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -31296,15 +31411,17 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x11ImagePushResponse\x12-\n" +
 	"\x05layer\x18\x01 \x01(\v2\x17.shoal.v1.LayerProgressR\x05layer\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x03R\x04size\"?\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\"S\n" +
 	"\x13ImageResolveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x12\n" +
-	"\x04auth\x18\x02 \x01(\tR\x04auth\"\x84\x01\n" +
+	"\x04auth\x18\x02 \x01(\tR\x04auth\x12\x12\n" +
+	"\x04pull\x18\x03 \x01(\tR\x04pull\"\xa2\x01\n" +
 	"\x14ImageResolveResponse\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x1b\n" +
 	"\tpulled_ms\x18\x02 \x01(\x03R\bpulledMs\x12%\n" +
 	"\x0eregistry_error\x18\x03 \x01(\tR\rregistryError\x12\x16\n" +
-	"\x06loaded\x18\x04 \x01(\bR\x06loaded\"\x84\x01\n" +
+	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12\x1c\n" +
+	"\toverrules\x18\x05 \x01(\bR\toverrules\"\x84\x01\n" +
 	"\x12ImageRemoveRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x1f\n" +
@@ -31372,7 +31489,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"%\n" +
+	"\x0fStatPathRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\"&\n" +
+	"\x10StatPathResponse\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"A\n" +
 	"\x11VolumeListRequest\x12\x14\n" +
 	"\x05needs\x18\x01 \x01(\bR\x05needs\x12\x16\n" +
 	"\x06locate\x18\x02 \x03(\tR\x06locate\"\xc0\x01\n" +
@@ -31672,7 +31793,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse\x12Y\n" +
 	"\x10ChangeOwnNetwork\x12!.shoal.v1.ChangeOwnNetworkRequest\x1a\".shoal.v1.ChangeOwnNetworkResponse\x12V\n" +
 	"\x0fListOwnNetworks\x12 .shoal.v1.ListOwnNetworksRequest\x1a!.shoal.v1.ListOwnNetworksResponse\x12Y\n" +
-	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xe6\x18\n" +
+	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xa9\x19\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -31690,7 +31811,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\tImageRead\x12\x1a.shoal.v1.ImageReadRequest\x1a\x1b.shoal.v1.ImageReadResponse0\x01\x12P\n" +
 	"\rRegistryLogin\x12\x1e.shoal.v1.RegistryLoginRequest\x1a\x1f.shoal.v1.RegistryLoginResponse\x12G\n" +
 	"\n" +
-	"VolumeKeep\x12\x1b.shoal.v1.VolumeKeepRequest\x1a\x1c.shoal.v1.VolumeKeepResponse\x12G\n" +
+	"VolumeKeep\x12\x1b.shoal.v1.VolumeKeepRequest\x1a\x1c.shoal.v1.VolumeKeepResponse\x12A\n" +
+	"\bStatPath\x12\x19.shoal.v1.StatPathRequest\x1a\x1a.shoal.v1.StatPathResponse\x12G\n" +
 	"\n" +
 	"VolumeList\x12\x1b.shoal.v1.VolumeListRequest\x1a\x1c.shoal.v1.VolumeListResponse\x12M\n" +
 	"\fVolumeCreate\x12\x1d.shoal.v1.VolumeCreateRequest\x1a\x1e.shoal.v1.VolumeCreateResponse\x12M\n" +
@@ -31750,7 +31872,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 454)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 456)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -32091,138 +32213,140 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*ImageReadRequest)(nil),                  // 336: shoal.v1.ImageReadRequest
 	(*ImageReadResponse)(nil),                 // 337: shoal.v1.ImageReadResponse
 	(*Volume)(nil),                            // 338: shoal.v1.Volume
-	(*VolumeListRequest)(nil),                 // 339: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 340: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 341: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 342: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 343: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 344: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 345: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 346: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 347: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 348: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 349: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 350: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 351: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 352: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 353: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 354: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 355: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 356: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 357: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 358: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 359: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 360: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 361: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 362: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 363: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 364: shoal.v1.DoctorResponse
-	(*MeshNode)(nil),                          // 365: shoal.v1.MeshNode
-	(*Way)(nil),                               // 366: shoal.v1.Way
-	(*EnableMeshRequest)(nil),                 // 367: shoal.v1.EnableMeshRequest
-	(*EnableMeshResponse)(nil),                // 368: shoal.v1.EnableMeshResponse
-	nil,                                       // 369: shoal.v1.Network.LabelsEntry
-	nil,                                       // 370: shoal.v1.Network.OptionsEntry
-	nil,                                       // 371: shoal.v1.Network.ReservedEntry
-	nil,                                       // 372: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 373: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 374: shoal.v1.Network.ParentsEntry
-	nil,                                       // 375: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 376: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 377: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 378: shoal.v1.LANReport.Taken
-	nil,                                       // 379: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 380: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 381: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 382: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 383: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 384: shoal.v1.ServiceSpec.LabelsEntry
-	(*Runs_Run)(nil),                          // 385: shoal.v1.Runs.Run
-	(*Outside_Server)(nil),                    // 386: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 387: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 388: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 389: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 390: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 391: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 392: shoal.v1.NameScope.Private
-	nil,                                       // 393: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 394: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 395: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 396: shoal.v1.AskedNetwork.OptionsEntry
-	nil,                                       // 397: shoal.v1.User.QuotaEntry
-	nil,                                       // 398: shoal.v1.User.UsedEntry
-	nil,                                       // 399: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 400: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 401: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 402: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 403: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 404: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 405: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 406: shoal.v1.Event.AttributesEntry
-	nil,                                       // 407: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 408: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	nil,                                       // 409: shoal.v1.JoinNodeResponse.SubnetsEntry
-	(*ShowCAResponse_Root)(nil),               // 410: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 411: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 412: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Dismissal)(nil),     // 413: shoal.v1.AssignmentsResponse.Dismissal
-	(*AssignmentsResponse_Hosts)(nil),         // 414: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 415: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 416: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 417: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 418: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 419: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 420: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 421: shoal.v1.ReportRequest.Fault
-	nil,                                       // 422: shoal.v1.ReportRequest.StorageEntry
-	(*CheckEndpointsRequest_Claim)(nil),       // 423: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 424: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 425: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 426: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 427: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 428: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 429: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 430: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 431: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*AttemptResponse_Result)(nil),            // 432: shoal.v1.AttemptResponse.Result
-	(*TraceResponse_Step)(nil),                // 433: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 434: shoal.v1.LocalTask.Check
-	nil,                                       // 435: shoal.v1.LocalTask.LogOptionsEntry
-	(*StatsResponse_Task)(nil),                // 436: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 437: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 438: shoal.v1.StatsResponse.Machine
-	nil,                                       // 439: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 440: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 441: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 442: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 443: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 444: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 445: shoal.v1.ChangesResponse.Change
-	nil,                                       // 446: shoal.v1.Image.LabelsEntry
-	nil,                                       // 447: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 448: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 449: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 450: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 451: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 452: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 453: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 454: shoal.v1.EnableMeshResponse.Outside
+	(*StatPathRequest)(nil),                   // 339: shoal.v1.StatPathRequest
+	(*StatPathResponse)(nil),                  // 340: shoal.v1.StatPathResponse
+	(*VolumeListRequest)(nil),                 // 341: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 342: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 343: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 344: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 345: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 346: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 347: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 348: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 349: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 350: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 351: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 352: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 353: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 354: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 355: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 356: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 357: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 358: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 359: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 360: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 361: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 362: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 363: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 364: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 365: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 366: shoal.v1.DoctorResponse
+	(*MeshNode)(nil),                          // 367: shoal.v1.MeshNode
+	(*Way)(nil),                               // 368: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 369: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 370: shoal.v1.EnableMeshResponse
+	nil,                                       // 371: shoal.v1.Network.LabelsEntry
+	nil,                                       // 372: shoal.v1.Network.OptionsEntry
+	nil,                                       // 373: shoal.v1.Network.ReservedEntry
+	nil,                                       // 374: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 375: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 376: shoal.v1.Network.ParentsEntry
+	nil,                                       // 377: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 378: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 379: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 380: shoal.v1.LANReport.Taken
+	nil,                                       // 381: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 382: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 383: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 384: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 385: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 386: shoal.v1.ServiceSpec.LabelsEntry
+	(*Runs_Run)(nil),                          // 387: shoal.v1.Runs.Run
+	(*Outside_Server)(nil),                    // 388: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 389: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 390: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 391: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 392: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 393: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 394: shoal.v1.NameScope.Private
+	nil,                                       // 395: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 396: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 397: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 398: shoal.v1.AskedNetwork.OptionsEntry
+	nil,                                       // 399: shoal.v1.User.QuotaEntry
+	nil,                                       // 400: shoal.v1.User.UsedEntry
+	nil,                                       // 401: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 402: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 403: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 404: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 405: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 406: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 407: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 408: shoal.v1.Event.AttributesEntry
+	nil,                                       // 409: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 410: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	nil,                                       // 411: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 412: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 413: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 414: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Dismissal)(nil),     // 415: shoal.v1.AssignmentsResponse.Dismissal
+	(*AssignmentsResponse_Hosts)(nil),         // 416: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 417: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 418: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 419: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 420: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 421: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 422: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 423: shoal.v1.ReportRequest.Fault
+	nil,                                       // 424: shoal.v1.ReportRequest.StorageEntry
+	(*CheckEndpointsRequest_Claim)(nil),       // 425: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 426: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 427: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 428: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 429: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 430: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 431: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 432: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 433: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*AttemptResponse_Result)(nil),            // 434: shoal.v1.AttemptResponse.Result
+	(*TraceResponse_Step)(nil),                // 435: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 436: shoal.v1.LocalTask.Check
+	nil,                                       // 437: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 438: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 439: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 440: shoal.v1.StatsResponse.Machine
+	nil,                                       // 441: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 442: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 443: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 444: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 445: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 446: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 447: shoal.v1.ChangesResponse.Change
+	nil,                                       // 448: shoal.v1.Image.LabelsEntry
+	nil,                                       // 449: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 450: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 451: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 452: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 453: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 454: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 455: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 456: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	369, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	370, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	371, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	372, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	373, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	374, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	371, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	372, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	373, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	374, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	375, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	376, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
 	79,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
-	375, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	376, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	377, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	378, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
 	114, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	377, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	378, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	379, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	380, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 12: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	379, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	381, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 14: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 15: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 16: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -32230,12 +32354,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 18: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 19: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 20: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	380, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	382, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 22: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	381, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	382, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	383, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	384, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	383, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	384, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	385, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	386, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 27: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 28: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 29: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -32243,9 +32367,9 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	46,  // 31: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
 	46,  // 32: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
 	45,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	385, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
-	386, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	388, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	387, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
+	388, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	390, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
 	26,  // 37: shoal.v1.Proxy.closed:type_name -> shoal.v1.ClosedPath
 	25,  // 38: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
 	30,  // 39: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
@@ -32255,8 +32379,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	28,  // 43: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	27,  // 44: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	28,  // 45: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	389, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	391, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	391, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	393, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	21,  // 48: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	48,  // 49: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	48,  // 50: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -32272,8 +32396,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	24,  // 60: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
 	23,  // 61: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
 	22,  // 62: shoal.v1.Service.runs:type_name -> shoal.v1.Runs
-	392, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	393, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	394, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	395, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	54,  // 65: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	54,  // 66: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	60,  // 67: shoal.v1.TaskStorage.mounts:type_name -> shoal.v1.Storage
@@ -32286,13 +32410,13 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	55,  // 74: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
 	60,  // 75: shoal.v1.Task.inherited:type_name -> shoal.v1.Storage
 	54,  // 76: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	394, // 77: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	395, // 78: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	396, // 77: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	397, // 78: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	6,   // 79: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	55,  // 80: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	63,  // 81: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	365, // 82: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
-	366, // 83: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	367, // 82: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	368, // 83: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
 	65,  // 84: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
 	66,  // 85: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
 	80,  // 86: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
@@ -32308,18 +32432,18 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	114, // 96: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
 	1,   // 97: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 98: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
-	396, // 99: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
+	398, // 99: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
 	80,  // 100: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
 	85,  // 101: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	397, // 102: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	398, // 103: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	399, // 102: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	400, // 103: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
 	83,  // 104: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
 	84,  // 105: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
 	83,  // 106: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
 	96,  // 107: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
 	83,  // 108: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
 	84,  // 109: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	399, // 110: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	401, // 110: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
 	83,  // 111: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
 	96,  // 112: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
 	83,  // 113: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
@@ -32339,17 +32463,17 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	62,  // 127: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 128: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	64,  // 129: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	400, // 130: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	401, // 131: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	402, // 132: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	403, // 133: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	402, // 130: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	403, // 131: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	404, // 132: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	405, // 133: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
 	79,  // 134: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
 	1,   // 135: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 136: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	1,   // 137: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
-	404, // 138: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	406, // 138: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
 	127, // 139: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	405, // 140: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	407, // 140: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
 	126, // 141: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
 	126, // 142: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
 	126, // 143: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
@@ -32368,7 +32492,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	246, // 156: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
 	136, // 157: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
 	177, // 158: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	406, // 159: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	408, // 159: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	54,  // 160: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
 	21,  // 161: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	52,  // 162: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
@@ -32396,11 +32520,11 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	163, // 184: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	165, // 185: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	62,  // 186: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	407, // 187: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	409, // 187: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	10,  // 188: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	62,  // 189: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	64,  // 190: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	408, // 191: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	410, // 191: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	64,  // 192: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	64,  // 193: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	65,  // 194: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
@@ -32410,18 +32534,18 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	228, // 198: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
 	189, // 199: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
 	64,  // 200: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	409, // 201: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	411, // 201: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
 	1,   // 202: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
 	62,  // 203: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
 	62,  // 204: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
 	186, // 205: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	189, // 206: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	64,  // 207: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	410, // 208: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	410, // 209: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	412, // 208: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	412, // 209: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	15,  // 210: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	15,  // 211: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	411, // 212: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	413, // 212: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	15,  // 213: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	15,  // 214: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
 	15,  // 215: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
@@ -32438,7 +32562,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	15,  // 226: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
 	219, // 227: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
 	218, // 228: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	412, // 229: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	414, // 229: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
 	62,  // 230: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 231: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
 	52,  // 232: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
@@ -32446,112 +32570,112 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	65,  // 234: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
 	27,  // 235: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
 	228, // 236: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	414, // 237: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	416, // 237: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
 	126, // 238: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	413, // 239: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
+	415, // 239: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
 	229, // 240: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
 	9,   // 241: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	415, // 242: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	421, // 243: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	416, // 244: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	417, // 242: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	423, // 243: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	418, // 244: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
 	6,   // 245: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	417, // 246: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	419, // 246: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
 	231, // 247: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	418, // 248: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	419, // 249: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	420, // 248: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	421, // 249: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
 	5,   // 250: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
 	128, // 251: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	420, // 252: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	421, // 253: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	365, // 254: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	366, // 255: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	422, // 256: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
-	423, // 257: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	422, // 252: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	423, // 253: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	367, // 254: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	368, // 255: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	424, // 256: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
+	425, // 257: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
 	235, // 258: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
 	235, // 259: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
 	242, // 260: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
 	243, // 261: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
 	244, // 262: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	425, // 263: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	424, // 264: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	427, // 263: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	426, // 264: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
 	243, // 265: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
 	242, // 266: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	426, // 267: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	428, // 267: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
 	243, // 268: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	428, // 269: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	427, // 270: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	430, // 269: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	429, // 270: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
 	242, // 271: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	428, // 272: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	429, // 273: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	430, // 274: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	430, // 272: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	431, // 273: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	432, // 274: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
 	264, // 275: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
 	261, // 276: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
 	260, // 277: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
 	261, // 278: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
 	259, // 279: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
-	433, // 280: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
-	433, // 281: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
+	435, // 280: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
+	435, // 281: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
 	260, // 282: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
-	432, // 283: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
+	434, // 283: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
 	268, // 284: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
 	55,  // 285: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	433, // 286: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	435, // 286: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
 	268, // 287: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
 	54,  // 288: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
 	62,  // 289: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
 	274, // 290: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
 	1,   // 291: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
 	62,  // 292: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	434, // 293: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	436, // 293: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
 	54,  // 294: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	435, // 295: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	437, // 295: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
 	146, // 296: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	436, // 297: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	437, // 298: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	438, // 299: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	441, // 300: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	442, // 301: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	443, // 302: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	444, // 303: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	438, // 297: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	439, // 298: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	440, // 299: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	443, // 300: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	444, // 301: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	445, // 302: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	446, // 303: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
 	291, // 304: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
 	54,  // 305: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
 	16,  // 306: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	445, // 307: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	447, // 307: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
 	58,  // 308: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	446, // 309: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	448, // 309: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
 	314, // 310: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
 	319, // 311: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
 	54,  // 312: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
 	319, // 313: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
 	314, // 314: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	447, // 315: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	448, // 316: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	449, // 315: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	450, // 316: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
 	338, // 317: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
 	242, // 318: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	449, // 319: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	450, // 320: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	451, // 319: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	452, // 320: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
 	338, // 321: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	451, // 322: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	453, // 322: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
 	64,  // 323: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	356, // 324: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	358, // 324: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
 	64,  // 325: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
 	64,  // 326: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
 	64,  // 327: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
 	64,  // 328: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	452, // 329: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	453, // 330: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	454, // 331: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	454, // 329: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	455, // 330: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	456, // 331: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
 	2,   // 332: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	387, // 333: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	390, // 334: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	389, // 333: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	392, // 334: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
 	58,  // 335: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
 	55,  // 336: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
 	48,  // 337: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
 	54,  // 338: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
 	61,  // 339: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
-	431, // 340: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	439, // 341: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	440, // 342: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	433, // 340: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	441, // 341: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	442, // 342: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
 	291, // 343: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
 	0,   // 344: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
 	54,  // 345: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
@@ -32603,7 +32727,7 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	143, // 391: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
 	67,  // 392: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
 	71,  // 393: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	367, // 394: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	369, // 394: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
 	192, // 395: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
 	194, // 396: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
 	196, // 397: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
@@ -32661,194 +32785,196 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	336, // 449: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
 	277, // 450: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
 	279, // 451: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	339, // 452: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	341, // 453: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	343, // 454: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	345, // 455: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	347, // 456: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	349, // 457: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	285, // 458: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	286, // 459: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	292, // 460: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	294, // 461: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	289, // 462: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	310, // 463: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	296, // 464: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	298, // 465: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	300, // 466: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	302, // 467: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	304, // 468: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	306, // 469: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	308, // 470: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	270, // 471: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	272, // 472: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	145, // 473: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	275, // 474: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	281, // 475: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	283, // 476: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	265, // 477: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	266, // 478: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	255, // 479: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	257, // 480: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
-	262, // 481: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
-	251, // 482: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	253, // 483: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	363, // 484: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	354, // 485: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	357, // 486: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	359, // 487: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	361, // 488: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	363, // 489: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	352, // 490: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	351, // 491: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	115, // 492: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	117, // 493: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	119, // 494: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	121, // 495: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
-	123, // 496: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	140, // 497: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	142, // 498: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	130, // 499: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	132, // 500: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	134, // 501: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	136, // 502: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	138, // 503: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	148, // 504: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	150, // 505: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	152, // 506: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	154, // 507: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	156, // 508: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	158, // 509: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	160, // 510: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	162, // 511: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	164, // 512: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	175, // 513: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	205, // 514: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	207, // 515: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	209, // 516: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	211, // 517: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	213, // 518: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	215, // 519: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	217, // 520: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	246, // 521: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	248, // 522: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	32,  // 523: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	34,  // 524: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	36,  // 525: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	38,  // 526: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	40,  // 527: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	42,  // 528: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	44,  // 529: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	225, // 530: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	221, // 531: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
-	223, // 532: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
-	177, // 533: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	179, // 534: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	181, // 535: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	146, // 536: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	144, // 537: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	68,  // 538: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	72,  // 539: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	368, // 540: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	193, // 541: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	195, // 542: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	197, // 543: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	201, // 544: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 545: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	125, // 546: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	70,  // 547: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	199, // 548: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	313, // 549: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	87,  // 550: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	89,  // 551: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	91,  // 552: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	93,  // 553: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	96,  // 554: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	96,  // 555: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	98,  // 556: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	100, // 557: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	106, // 558: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	102, // 559: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	108, // 560: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	110, // 561: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	113, // 562: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	188, // 563: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	191, // 564: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	183, // 565: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	185, // 566: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	203, // 567: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	227, // 568: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	232, // 569: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	234, // 570: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	241, // 571: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	237, // 572: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	239, // 573: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	250, // 574: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	167, // 575: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	169, // 576: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	171, // 577: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 578: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	173, // 579: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	74,  // 580: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	76,  // 581: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
-	78,  // 582: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
-	82,  // 583: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
-	316, // 584: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	318, // 585: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	321, // 586: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	323, // 587: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	326, // 588: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	326, // 589: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	328, // 590: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	330, // 591: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	332, // 592: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	334, // 593: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	318, // 594: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	337, // 595: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	278, // 596: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	280, // 597: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	340, // 598: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	342, // 599: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	344, // 600: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	346, // 601: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	348, // 602: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	350, // 603: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	288, // 604: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	287, // 605: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	293, // 606: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	295, // 607: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	290, // 608: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	311, // 609: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	297, // 610: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	299, // 611: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	301, // 612: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	303, // 613: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	305, // 614: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	307, // 615: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	309, // 616: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	271, // 617: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	273, // 618: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	146, // 619: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	276, // 620: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	282, // 621: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	284, // 622: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	269, // 623: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	267, // 624: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	256, // 625: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	258, // 626: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
-	263, // 627: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
-	252, // 628: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	254, // 629: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	364, // 630: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	355, // 631: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	358, // 632: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	360, // 633: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	362, // 634: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	364, // 635: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	353, // 636: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	358, // 637: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	492, // [492:638] is the sub-list for method output_type
-	346, // [346:492] is the sub-list for method input_type
+	339, // 452: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
+	341, // 453: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	343, // 454: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	345, // 455: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	347, // 456: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	349, // 457: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	351, // 458: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	285, // 459: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	286, // 460: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	292, // 461: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	294, // 462: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	289, // 463: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	310, // 464: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	296, // 465: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	298, // 466: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	300, // 467: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	302, // 468: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	304, // 469: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	306, // 470: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	308, // 471: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	270, // 472: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	272, // 473: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	145, // 474: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	275, // 475: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	281, // 476: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	283, // 477: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	265, // 478: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	266, // 479: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	255, // 480: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	257, // 481: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
+	262, // 482: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
+	251, // 483: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	253, // 484: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	365, // 485: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	356, // 486: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	359, // 487: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	361, // 488: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	363, // 489: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	365, // 490: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	354, // 491: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	353, // 492: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	115, // 493: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	117, // 494: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	119, // 495: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	121, // 496: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
+	123, // 497: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	140, // 498: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	142, // 499: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	130, // 500: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	132, // 501: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	134, // 502: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	136, // 503: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	138, // 504: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	148, // 505: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	150, // 506: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	152, // 507: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	154, // 508: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	156, // 509: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	158, // 510: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	160, // 511: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	162, // 512: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	164, // 513: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	175, // 514: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	205, // 515: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	207, // 516: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	209, // 517: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	211, // 518: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	213, // 519: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	215, // 520: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	217, // 521: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	246, // 522: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	248, // 523: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	32,  // 524: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	34,  // 525: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	36,  // 526: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	38,  // 527: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	40,  // 528: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	42,  // 529: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	44,  // 530: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	225, // 531: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	221, // 532: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
+	223, // 533: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
+	177, // 534: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	179, // 535: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	181, // 536: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	146, // 537: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	144, // 538: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	68,  // 539: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	72,  // 540: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	370, // 541: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	193, // 542: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	195, // 543: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	197, // 544: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	201, // 545: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 546: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	125, // 547: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	70,  // 548: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	199, // 549: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	313, // 550: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	87,  // 551: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	89,  // 552: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	91,  // 553: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	93,  // 554: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	96,  // 555: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	96,  // 556: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	98,  // 557: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	100, // 558: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	106, // 559: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	102, // 560: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	108, // 561: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	110, // 562: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	113, // 563: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	188, // 564: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	191, // 565: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	183, // 566: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	185, // 567: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	203, // 568: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	227, // 569: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	232, // 570: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	234, // 571: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	241, // 572: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	237, // 573: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	239, // 574: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	250, // 575: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	167, // 576: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	169, // 577: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	171, // 578: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 579: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	173, // 580: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	74,  // 581: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	76,  // 582: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	78,  // 583: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	82,  // 584: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	316, // 585: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	318, // 586: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	321, // 587: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	323, // 588: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	326, // 589: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	326, // 590: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	328, // 591: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	330, // 592: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	332, // 593: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	334, // 594: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	318, // 595: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	337, // 596: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	278, // 597: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	280, // 598: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	340, // 599: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
+	342, // 600: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	344, // 601: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	346, // 602: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	348, // 603: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	350, // 604: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	352, // 605: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	288, // 606: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	287, // 607: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	293, // 608: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	295, // 609: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	290, // 610: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	311, // 611: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	297, // 612: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	299, // 613: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	301, // 614: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	303, // 615: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	305, // 616: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	307, // 617: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	309, // 618: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	271, // 619: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	273, // 620: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	146, // 621: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	276, // 622: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	282, // 623: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	284, // 624: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	269, // 625: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	267, // 626: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	256, // 627: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	258, // 628: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
+	263, // 629: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
+	252, // 630: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	254, // 631: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	366, // 632: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	357, // 633: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	360, // 634: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	362, // 635: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	364, // 636: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	366, // 637: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	355, // 638: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	360, // 639: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	493, // [493:640] is the sub-list for method output_type
+	346, // [346:493] is the sub-list for method input_type
 	346, // [346:346] is the sub-list for extension type_name
 	346, // [346:346] is the sub-list for extension extendee
 	0,   // [0:346] is the sub-list for field type_name
@@ -32918,15 +33044,15 @@ func file_shoal_v1_shoal_proto_init() {
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[360].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[435].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[362].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[437].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   454,
+			NumMessages:   456,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1208,6 +1208,7 @@ const (
 	NodeImageReadProcedure     = "/shoal.v1.Node/ImageRead"
 	NodeRegistryLoginProcedure = "/shoal.v1.Node/RegistryLogin"
 	NodeVolumeKeepProcedure    = "/shoal.v1.Node/VolumeKeep"
+	NodeStatPathProcedure      = "/shoal.v1.Node/StatPath"
 	NodeVolumeListProcedure    = "/shoal.v1.Node/VolumeList"
 	NodeVolumeCreateProcedure  = "/shoal.v1.Node/VolumeCreate"
 	NodeVolumeRemoveProcedure  = "/shoal.v1.Node/VolumeRemove"
@@ -1265,6 +1266,8 @@ type NodeClient interface {
 	RegistryLogin(ctx context.Context, req *shoalv1.RegistryLoginRequest) (*shoalv1.RegistryLoginResponse, error)
 	// VolumeKeep has volumes without a name outlast their task.
 	VolumeKeep(ctx context.Context, req *shoalv1.VolumeKeepRequest) (*shoalv1.VolumeKeepResponse, error)
+	// StatPath tells what a bind mount of a path would find on the node.
+	StatPath(ctx context.Context, req *shoalv1.StatPathRequest) (*shoalv1.StatPathResponse, error)
 	VolumeList(ctx context.Context, req *shoalv1.VolumeListRequest) (*shoalv1.VolumeListResponse, error)
 	VolumeCreate(ctx context.Context, req *shoalv1.VolumeCreateRequest) (*shoalv1.VolumeCreateResponse, error)
 	VolumeRemove(ctx context.Context, req *shoalv1.VolumeRemoveRequest) (*shoalv1.VolumeRemoveResponse, error)
@@ -1390,6 +1393,10 @@ func (c *callerOfNode) RegistryLogin(ctx context.Context, req *shoalv1.RegistryL
 
 func (c *callerOfNode) VolumeKeep(ctx context.Context, req *shoalv1.VolumeKeepRequest) (*shoalv1.VolumeKeepResponse, error) {
 	return as[*shoalv1.VolumeKeepResponse](c.c.unary(ctx, "VolumeKeep", req))
+}
+
+func (c *callerOfNode) StatPath(ctx context.Context, req *shoalv1.StatPathRequest) (*shoalv1.StatPathResponse, error) {
+	return as[*shoalv1.StatPathResponse](c.c.unary(ctx, "StatPath", req))
 }
 
 func (c *callerOfNode) VolumeList(ctx context.Context, req *shoalv1.VolumeListRequest) (*shoalv1.VolumeListResponse, error) {
@@ -1540,6 +1547,7 @@ type NodeHandler interface {
 	ImageRead(context.Context, *shoalv1.ImageReadRequest, ServerStream[shoalv1.ImageReadResponse]) error
 	RegistryLogin(context.Context, *shoalv1.RegistryLoginRequest) (*shoalv1.RegistryLoginResponse, error)
 	VolumeKeep(context.Context, *shoalv1.VolumeKeepRequest) (*shoalv1.VolumeKeepResponse, error)
+	StatPath(context.Context, *shoalv1.StatPathRequest) (*shoalv1.StatPathResponse, error)
 	VolumeList(context.Context, *shoalv1.VolumeListRequest) (*shoalv1.VolumeListResponse, error)
 	VolumeCreate(context.Context, *shoalv1.VolumeCreateRequest) (*shoalv1.VolumeCreateResponse, error)
 	VolumeRemove(context.Context, *shoalv1.VolumeRemoveRequest) (*shoalv1.VolumeRemoveResponse, error)
@@ -1592,6 +1600,7 @@ func NewNodeHandler(h NodeHandler, options ...connect.HandlerOption) (string, ht
 	serveServerStream(s, "ImageRead", h.ImageRead)
 	serveUnary(s, "RegistryLogin", h.RegistryLogin)
 	serveUnary(s, "VolumeKeep", h.VolumeKeep)
+	serveUnary(s, "StatPath", h.StatPath)
 	serveUnary(s, "VolumeList", h.VolumeList)
 	serveUnary(s, "VolumeCreate", h.VolumeCreate)
 	serveUnary(s, "VolumeRemove", h.VolumeRemove)
@@ -1685,6 +1694,10 @@ func (UnimplementedNodeHandler) RegistryLogin(context.Context, *shoalv1.Registry
 
 func (UnimplementedNodeHandler) VolumeKeep(context.Context, *shoalv1.VolumeKeepRequest) (*shoalv1.VolumeKeepResponse, error) {
 	return nil, unimplemented("shoal.v1.Node.VolumeKeep")
+}
+
+func (UnimplementedNodeHandler) StatPath(context.Context, *shoalv1.StatPathRequest) (*shoalv1.StatPathResponse, error) {
+	return nil, unimplemented("shoal.v1.Node.StatPath")
 }
 
 func (UnimplementedNodeHandler) VolumeList(context.Context, *shoalv1.VolumeListRequest) (*shoalv1.VolumeListResponse, error) {

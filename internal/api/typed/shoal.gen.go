@@ -1944,6 +1944,8 @@ type NodeClient interface {
 	RegistryLogin(ctx context.Context, req *connect.Request[shoalv1.RegistryLoginRequest]) (*connect.Response[shoalv1.RegistryLoginResponse], error)
 	// VolumeKeep has volumes without a name outlast their task.
 	VolumeKeep(ctx context.Context, req *connect.Request[shoalv1.VolumeKeepRequest]) (*connect.Response[shoalv1.VolumeKeepResponse], error)
+	// StatPath tells what a bind mount of a path would find on the node.
+	StatPath(ctx context.Context, req *connect.Request[shoalv1.StatPathRequest]) (*connect.Response[shoalv1.StatPathResponse], error)
 	VolumeList(ctx context.Context, req *connect.Request[shoalv1.VolumeListRequest]) (*connect.Response[shoalv1.VolumeListResponse], error)
 	VolumeCreate(ctx context.Context, req *connect.Request[shoalv1.VolumeCreateRequest]) (*connect.Response[shoalv1.VolumeCreateResponse], error)
 	VolumeRemove(ctx context.Context, req *connect.Request[shoalv1.VolumeRemoveRequest]) (*connect.Response[shoalv1.VolumeRemoveResponse], error)
@@ -2137,6 +2139,16 @@ func (c *typedNode) RegistryLogin(ctx context.Context, req *connect.Request[shoa
 func (c *typedNode) VolumeKeep(ctx context.Context, req *connect.Request[shoalv1.VolumeKeepRequest]) (*connect.Response[shoalv1.VolumeKeepResponse], error) {
 	resp := &connect.Response[shoalv1.VolumeKeepResponse]{}
 	msg, err := c.to.VolumeKeep(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedNode) StatPath(ctx context.Context, req *connect.Request[shoalv1.StatPathRequest]) (*connect.Response[shoalv1.StatPathResponse], error) {
+	resp := &connect.Response[shoalv1.StatPathResponse]{}
+	msg, err := c.to.StatPath(sending(ctx, req, resp), req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -2561,6 +2573,15 @@ func (c *plainNode) RegistryLogin(ctx context.Context, msg *shoalv1.RegistryLogi
 func (c *plainNode) VolumeKeep(ctx context.Context, msg *shoalv1.VolumeKeepRequest) (*shoalv1.VolumeKeepResponse, error) {
 	req := &connect.Request[shoalv1.VolumeKeepRequest]{Msg: msg}
 	resp, err := c.to.VolumeKeep(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainNode) StatPath(ctx context.Context, msg *shoalv1.StatPathRequest) (*shoalv1.StatPathResponse, error) {
+	req := &connect.Request[shoalv1.StatPathRequest]{Msg: msg}
+	resp, err := c.to.StatPath(moveHeaders(ctx, req), req)
 	if resp == nil {
 		return nil, err
 	}

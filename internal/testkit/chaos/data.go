@@ -147,9 +147,7 @@ func (r *dataRound) judge(ctx context.Context, when string) {
 	}
 	r.observer.CheckDisks(dirs...)
 	for _, f := range r.observer.Findings() {
-		if isKnown(f) {
-			r.w.say("  known failure, %s: %s", when, f)
-		} else if ctx.Err() == nil {
+		if ctx.Err() == nil {
 			r.w.problem("%s: %s", when, f)
 		}
 	}

@@ -271,6 +271,8 @@ const (
 	NodeRegistryLoginProcedure = "/shoal.v1.Node/RegistryLogin"
 	// NodeVolumeKeepProcedure is the fully-qualified name of the Node's VolumeKeep RPC.
 	NodeVolumeKeepProcedure = "/shoal.v1.Node/VolumeKeep"
+	// NodeStatPathProcedure is the fully-qualified name of the Node's StatPath RPC.
+	NodeStatPathProcedure = "/shoal.v1.Node/StatPath"
 	// NodeVolumeListProcedure is the fully-qualified name of the Node's VolumeList RPC.
 	NodeVolumeListProcedure = "/shoal.v1.Node/VolumeList"
 	// NodeVolumeCreateProcedure is the fully-qualified name of the Node's VolumeCreate RPC.
@@ -2847,6 +2849,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("VolumeKeep")),
 			connect.WithClientOptions(opts...),
 		),
+		statPath: connect.NewClient[v1.StatPathRequest, v1.StatPathResponse](
+			httpClient,
+			baseURL+NodeStatPathProcedure,
+			connect.WithSchema(nodeMethods.ByName("StatPath")),
+			connect.WithClientOptions(opts...),
+		),
 		volumeList: connect.NewClient[v1.VolumeListRequest, v1.VolumeListResponse](
 			httpClient,
 			baseURL+NodeVolumeListProcedure,
@@ -3064,6 +3072,7 @@ type nodeClient struct {
 	imageRead     *connect.Client[v1.ImageReadRequest, v1.ImageReadResponse]
 	registryLogin *connect.Client[v1.RegistryLoginRequest, v1.RegistryLoginResponse]
 	volumeKeep    *connect.Client[v1.VolumeKeepRequest, v1.VolumeKeepResponse]
+	statPath      *connect.Client[v1.StatPathRequest, v1.StatPathResponse]
 	volumeList    *connect.Client[v1.VolumeListRequest, v1.VolumeListResponse]
 	volumeCreate  *connect.Client[v1.VolumeCreateRequest, v1.VolumeCreateResponse]
 	volumeRemove  *connect.Client[v1.VolumeRemoveRequest, v1.VolumeRemoveResponse]
@@ -3167,6 +3176,11 @@ func (c *nodeClient) RegistryLogin(ctx context.Context, req *connect.Request[v1.
 // VolumeKeep calls shoal.v1.Node.VolumeKeep.
 func (c *nodeClient) VolumeKeep(ctx context.Context, req *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error) {
 	return c.volumeKeep.CallUnary(ctx, req)
+}
+
+// StatPath calls shoal.v1.Node.StatPath.
+func (c *nodeClient) StatPath(ctx context.Context, req *connect.Request[v1.StatPathRequest]) (*connect.Response[v1.StatPathResponse], error) {
+	return c.statPath.CallUnary(ctx, req)
 }
 
 // VolumeList calls shoal.v1.Node.VolumeList.
@@ -3356,6 +3370,8 @@ type NodeHandler interface {
 	RegistryLogin(context.Context, *connect.Request[v1.RegistryLoginRequest]) (*connect.Response[v1.RegistryLoginResponse], error)
 	// VolumeKeep has volumes without a name outlast their task.
 	VolumeKeep(context.Context, *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error)
+	// StatPath tells what a bind mount of a path would find on the node.
+	StatPath(context.Context, *connect.Request[v1.StatPathRequest]) (*connect.Response[v1.StatPathResponse], error)
 	VolumeList(context.Context, *connect.Request[v1.VolumeListRequest]) (*connect.Response[v1.VolumeListResponse], error)
 	VolumeCreate(context.Context, *connect.Request[v1.VolumeCreateRequest]) (*connect.Response[v1.VolumeCreateResponse], error)
 	VolumeRemove(context.Context, *connect.Request[v1.VolumeRemoveRequest]) (*connect.Response[v1.VolumeRemoveResponse], error)
@@ -3509,6 +3525,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeVolumeKeepProcedure,
 		svc.VolumeKeep,
 		connect.WithSchema(nodeMethods.ByName("VolumeKeep")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeStatPathHandler := connect.NewUnaryHandler(
+		NodeStatPathProcedure,
+		svc.StatPath,
+		connect.WithSchema(nodeMethods.ByName("StatPath")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeVolumeListHandler := connect.NewUnaryHandler(
@@ -3739,6 +3761,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeRegistryLoginHandler.ServeHTTP(w, r)
 		case NodeVolumeKeepProcedure:
 			nodeVolumeKeepHandler.ServeHTTP(w, r)
+		case NodeStatPathProcedure:
+			nodeStatPathHandler.ServeHTTP(w, r)
 		case NodeVolumeListProcedure:
 			nodeVolumeListHandler.ServeHTTP(w, r)
 		case NodeVolumeCreateProcedure:
@@ -3868,6 +3892,10 @@ func (UnimplementedNodeHandler) RegistryLogin(context.Context, *connect.Request[
 
 func (UnimplementedNodeHandler) VolumeKeep(context.Context, *connect.Request[v1.VolumeKeepRequest]) (*connect.Response[v1.VolumeKeepResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.VolumeKeep is not implemented"))
+}
+
+func (UnimplementedNodeHandler) StatPath(context.Context, *connect.Request[v1.StatPathRequest]) (*connect.Response[v1.StatPathResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.StatPath is not implemented"))
 }
 
 func (UnimplementedNodeHandler) VolumeList(context.Context, *connect.Request[v1.VolumeListRequest]) (*connect.Response[v1.VolumeListResponse], error) {

@@ -127,7 +127,7 @@ func (f *Flags) PinImage(ctx context.Context, s *shoalv1.ServiceSpec, args []str
 // pin adds the current digest to an image, so that all replicas run the same one. If the image can't be resolved, it
 // stays as it is, and pin prints a warning with the hint. of is the service that is updated, or nil.
 func (f *Flags) pin(ctx context.Context, of *shoalv1.Service, c *shoalv1.Container, hint string) error {
-	req := &shoalv1.ImageResolveRequest{Image: c.Image, Auth: c.RegistryAuth}
+	req := &shoalv1.ImageResolveRequest{Image: c.Image, Auth: c.RegistryAuth, Pull: c.GetPull()}
 	resp, err := f.agent().Node.ImageResolve(ctx, req)
 	var answered *connect.Error
 	switch {

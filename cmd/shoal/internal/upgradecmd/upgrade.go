@@ -90,7 +90,11 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 	if err != nil || out.Level < spec.LevelUsers {
 		return out, err
 	}
-	return out, readUsers(ctx, c, &out)
+	err = readUsers(ctx, c, &out)
+	if out.Shown != nil {
+		out.Loaded = loadedImages(ctx, c, info.GetNode().GetId(), out.Services)
+	}
+	return out, err
 }
 
 func readUsers(ctx context.Context, c *cli.Env, into *outlook.Cluster) error {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
@@ -116,10 +117,13 @@ func byImage(needs []*shoalv1.ImageNeed) (groups [][]*shoalv1.ImageNeed) {
 	return groups
 }
 
-// StandIn returns the warning that a tag got the digest of the cluster's copy, because its registry gave none. It
-// returns "" if the registry's answer was used, or if the image is in no registry.
+// StandIn returns the warning that a tag got the digest of the cluster's copy, because its registry gave none or an
+// older one. It returns "" if the registry's answer was used, or if the image is in no registry.
 func StandIn(found *shoalv1.ImageResolveResponse) string {
-	switch {
+	switch tag, _, _ := strings.Cut(found.GetRef(), "@"); {
+	case found.GetOverrules():
+		return "image " + tag + " was loaded, and its registry has another one that isn't known to be newer: using the loaded " +
+			"one; for the registry's, run 'shoal image pull' with that name first"
 	case found.GetRegistryError() == "":
 		return ""
 	case found.GetLoaded():

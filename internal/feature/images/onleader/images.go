@@ -83,7 +83,9 @@ func (s *Images) Holds(r *shoalv1.ReportRequest) (want bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.images == nil || r.ImagesSum == 0 { // it does not lead; the node is older, or has none
-		delete(s.images, r.Node)
+		if s.images != nil {
+			s.images[r.GetNode()] = heldImages{}
+		}
 		return false
 	}
 	if s.images[r.Node].sum == r.ImagesSum {
@@ -103,11 +105,19 @@ func (s *Images) Holds(r *shoalv1.ReportRequest) (want bool) {
 	return false
 }
 
+// allTold reports whether each of some nodes has told this leader which images it has.
+func (s *Images) allTold(nodes []spec.Node) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !slices.ContainsFunc(nodes, func(n spec.Node) bool { _, told := s.images[n.ID]; return !told })
+}
+
 // found is what the leader knows of an image.
 type found struct {
 	digest string
 	nodes  []string // IDs of those that have it
 	pulled int64    // when a manager last pulled it by this name, in Unix milliseconds; 0 if one loaded it
+	loaded int64    // when one last loaded it, if pulled is 0
 	// Where no manager has an image of this name: a worker that does.
 	worker, workerDigest string
 }
@@ -147,6 +157,8 @@ func (s *Images) findImage(image string, nodes []spec.Node) (f found, err error)
 			return n.Role == spec.RoleManager && h.digest == f.digest && !h.pulled
 		}) {
 			f.pulled = latest
+		} else {
+			f.loaded = latest
 		}
 	}
 	for _, n := range nodes {
@@ -201,12 +213,12 @@ func (s *Images) FindImage(ctx context.Context, r *shoalv1.FindImageRequest) (*s
 		if f, err = s.findImage(r.Image, nodes); err != nil {
 			return nil, leader.Invalid(err)
 		}
-		known := time.Since(s.h.Reports.Began()) > imagesTold
+		known := time.Since(s.h.Reports.Began()) > imagesTold || s.allTold(nodes)
 		if known || len(f.nodes) > 0 || !sleep.For(ctx, 50*time.Millisecond) {
 			break
 		}
 	}
-	resp := &shoalv1.FindImageResponse{Digest: f.digest, Worker: f.worker, WorkerDigest: f.workerDigest, PulledMs: f.pulled}
+	resp := &shoalv1.FindImageResponse{Digest: f.digest, Worker: f.worker, WorkerDigest: f.workerDigest, PulledMs: f.pulled, LoadedMs: f.loaded}
 	ids := slices.DeleteFunc(f.nodes, func(id string) bool { return id == reader })
 	if f.digest == "" {
 		return resp, nil

@@ -28,6 +28,9 @@ func (k *Keeper) FindImage(ctx context.Context, image string) (runtime.ImageSour
 	if f.PulledMs != 0 {
 		src.Pulled = time.UnixMilli(f.PulledMs)
 	}
+	if f.GetLoadedMs() != 0 {
+		src.Loaded = time.UnixMilli(f.GetLoadedMs())
+	}
 	return src, nil
 }
 

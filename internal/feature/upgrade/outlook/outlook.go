@@ -30,6 +30,7 @@ type Cluster struct {
 	ImageVolumes map[string][]string // the VOLUMEs of images that run
 	Users        []spec.User
 	Shown        *shoalv1.ShowClusterResponse // nil unless an admin asks
+	Loaded       map[string]string            // the digests of the services' tags that were loaded; nil unless an admin asks
 }
 
 // Change is one effect of the upgrade on one object.
@@ -74,6 +75,10 @@ var finders = []struct {
 	{levels.V1_2, "own-bridge", Cluster.containersOnDefault},
 	{levels.V1_2, "leaves-default", eachService(Cluster.leavesDefault)},
 	{levels.V1_2, "other-images", eachTeam(Cluster.othersImages)},
+	{levels.V1_2, "stack-files", Cluster.stackFiles},
+	{levels.V1_2, "loaded-image", eachService(Cluster.loadedImage)},
+	{levels.V1_2, "job-runs", eachService(Cluster.jobRuns)},
+	{levels.V1_2, "drain-fails", Cluster.failingDrains},
 }
 
 // Of returns the changes for a cluster. The result is never nil.

@@ -42,7 +42,7 @@ func TestOf(t *testing.T) {
 			service("site", "", func(sp *spec.ServiceSpec) { sp.Task.Configs = []spec.BlobRef{{Name: "site"}} }),
 		},
 	}
-	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db"}
+	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db", "job-runs migrate"}
 	for level, want := range map[int][]string{
 		spec.LevelUsers: slices.Concat([]string{
 			"manager-down n1", "export-pauses pg", "own-labels typo", "affinity sticky",

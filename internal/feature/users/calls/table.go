@@ -138,6 +138,7 @@ var table = map[string]Call{
 	"Node/Wait":         {Managers, normal, view, "wait", ClientRetries},
 
 	"Node/ImageResolve":  {Managers, unlimited, deploy, "image resolve", ClientRetries | Solo},
+	"Node/StatPath":      {Managers, normal, deploy, "stat", 0},
 	"Node/RegistryLogin": {Managers, normal, deploy, "registry login", Solo},
 	"Node/ImagePull":     {Managers, unlimited, deploy, "image pull", Audited | Solo},
 	"Node/ImagePush":     {Managers, unlimited, deploy, "image push", Audited | Solo},

@@ -58,7 +58,24 @@ func (f *files) boot() error {
 }
 
 // machine returns the agent's view.
-func (f *files) machine() fstab.Machine { return fstab.Machine{Root: f.root, Mounted: f.mounts} }
+func (f *files) machine() fstab.Machine {
+	return fstab.Machine{Root: f.root, Mounted: f.mounts, Lazy: f.lazy}
+}
+
+// OnlyAtClient is the directory in a machine's Seed of which the machine has no copy.
+const OnlyAtClient = "laptop"
+
+func (f *files) seeds(name string) bool {
+	return within(name, f.seed) && !within(name, filepath.Join(f.seed, OnlyAtClient))
+}
+
+// lazy returns the file that a bind mount of a path would get.
+func (f *files) lazy(name string) string {
+	if _, err := os.Lstat(f.path(name)); err != nil && f.seeds(name) {
+		return name
+	}
+	return f.path(name)
+}
 
 func (f *files) mounts() ([]*mountinfo.Info, error) {
 	f.mu.Lock()
@@ -91,7 +108,7 @@ func (f *files) source(name string) (string, error) {
 	}
 	original, err := os.Stat(name)
 	switch {
-	case err != nil || !within(name, f.seed):
+	case err != nil || !f.seeds(name):
 		return path, os.MkdirAll(path, 0o755)
 	case original.IsDir():
 		return path, os.CopyFS(path, os.DirFS(name))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/runtime"
@@ -103,4 +104,14 @@ func (s *images) HeldImages(context.Context) (out []runtime.HeldImage, _ error) 
 		out = append(out, h.HeldImage)
 	}
 	return out, nil
+}
+
+func (s *images) ImageBuilt(_ context.Context, ref, _ string) (time.Time, error) {
+	if _, err := s.registry.get(ref); err != nil {
+		return time.Time{}, err
+	}
+	_, digest, _ := strings.Cut(ref, "@")
+	built, _ := s.registry.built.Load(digest)
+	at, _ := built.(time.Time)
+	return at, nil
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/distribution/reference"
 
@@ -17,12 +18,14 @@ import (
 // Registry stands for all registries that machines can reach. The zero value has no images.
 type Registry struct {
 	images sync.Map // of imagefile.Image, by full name and by digest
+	built  sync.Map // of time.Time, by digest: the first push stands for the build
 }
 
 // Push gives a name to an image. The image that had the name stays available by its digest.
 func (r *Registry) Push(name string, image imagefile.Image) {
 	r.images.Store(fullName(name), image)
 	r.images.Store(digestOf(image), image)
+	r.built.LoadOrStore(digestOf(image), time.Now())
 }
 
 func (r *Registry) get(ref string) (imagefile.Image, error) {

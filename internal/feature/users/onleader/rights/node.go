@@ -47,6 +47,8 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 		return nil
 	case *shoalv1.ImageResolveRequest, *shoalv1.RegistryLoginRequest:
 		return nil
+	case *shoalv1.StatPathRequest:
+		return s.bind(&shoalv1.Mount{Type: spec.MountBind, Source: r.GetPath(), ReadOnly: true}, false)
 	case *shoalv1.ImageLoadRequest: // the node checks the names in the archive
 		return nil
 	case *shoalv1.ImagePullRequest:
