@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
@@ -100,7 +101,7 @@ func serviceOf(s spec.Service, revision uint64, nets Networks) swarm.Service {
 	}
 	if u := s.Update; u != nil {
 		started := instant(u.StartedAt)
-		out.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateState(u.State), StartedAt: &started, Message: u.Message}
+		out.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateState(u.State), StartedAt: &started, Message: printable.Line(u.Message)}
 		if u.CompletedAt > 0 {
 			done := instant(u.CompletedAt)
 			out.UpdateStatus.CompletedAt = &done
@@ -196,6 +197,7 @@ func taskOf(w *shoalv1.Task, t spec.Task, of *shoalv1.Service, nets Networks) sw
 	if out.Status.Err == "" && state == spec.TaskRunning {
 		out.Status.Err = heldPort(of)
 	}
+	out.Status.Err, out.Status.Message = printable.Line(out.Status.Err), printable.Line(out.Status.Message) // docker prints them as they are
 	for _, a := range t.Attachments {
 		n := nets[a.Network]
 		at := swarm.NetworkAttachment{Network: swarm.Network{ID: a.Network, Meta: meta(n.GetVersion(), n.GetCreatedMs(), 0), Spec: swarm.NetworkSpec{Annotations: swarm.Annotations{Name: n.GetName(), Labels: orEmpty(n.GetLabels())},

@@ -2,7 +2,8 @@ package spec
 
 import (
 	"strings"
-	"unicode"
+
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // MaxAuditEntries is how many entries the audit log keeps.
@@ -42,15 +43,10 @@ const (
 // Clipped returns the entry with texts of bounded length, which a terminal shows as they are.
 func (e AuditEntry) Clipped() AuditEntry {
 	clip := func(s *string, most int) {
+		*s = printable.Line((*s)[:min(len(*s), most+1)])
 		if len(*s) > most {
-			*s = (*s)[:most-len("…")] + "…"
+			*s = strings.ToValidUTF8((*s)[:most-len("…")], "") + "…"
 		}
-		*s = strings.Map(func(r rune) rune {
-			if !unicode.IsPrint(r) {
-				return ' '
-			}
-			return r
-		}, strings.ToValidUTF8(*s, ""))
 	}
 	for _, s := range []*string{&e.ID, &e.User, &e.Source, &e.Via, &e.Node, &e.Action, &e.Object, &e.Stack, &e.Result} {
 		clip(s, maxAuditWord)

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/stack/internal/reader"
 )
@@ -112,17 +113,17 @@ func (f *File) checkExternalGuards(stack string, now cluster) error {
 			continue
 		}
 		lacks := func(what, flag string, path ...string) {
-			errs = append(errs, fmt.Errorf("%s: the external network %s %s: create it with 'shoal net create %s', or remove the line",
-				f.sources.Place(append([]string{"networks", key}, path...)...), is.GetName(), what, flag))
+			errs = append(errs, fmt.Errorf("%s: the external network %s %s: create it with %s, or remove the line",
+				f.sources.Place(append([]string{"networks", key}, path...)...), is.GetName(), what, advice.CreateGuarded.For(flag)))
 		}
 		if n.DriverOpts[policyOption] == spec.PolicyDeny && is.GetPolicy() != spec.PolicyDeny {
-			lacks("doesn't have the policy deny", "--policy deny", "driver_opts", policyOption)
+			lacks("doesn't have the policy deny", "policy=deny", "driver_opts", policyOption)
 		}
 		if encrypted, _, err := spec.ParseEncrypted(n.DriverOpts); (encrypted || err != nil) && !is.GetEncrypted() {
-			lacks("isn't encrypted", "--opt encrypted", "driver_opts", spec.OptEncrypted)
+			lacks("isn't encrypted", "opt=encrypted", "driver_opts", spec.OptEncrypted)
 		}
 		if n.Internal && !is.GetInternal() {
-			lacks("isn't internal", "--internal", "internal")
+			lacks("isn't internal", "internal", "internal")
 		}
 	}
 	return errors.Join(errs...)

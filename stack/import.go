@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -62,12 +63,12 @@ func (p *Plan) fit(now cluster) {
 func createLine(b Blob) string {
 	line := "shoal secret create"
 	for _, k := range slices.Sorted(maps.Keys(b.Labels)) {
-		line += " -l " + k + "=" + b.Labels[k]
+		line += " -l " + shellcmd.Quote(k+"="+b.Labels[k])
 	}
 	if b.Template != "" {
-		line += " --template-driver " + b.Template
+		line += " --template-driver " + shellcmd.Quote(b.Template)
 	}
-	return line + " " + b.Name + " FILE"
+	return line + " " + shellcmd.Command("%s FILE", b.Name)
 }
 
 // lacks tells what a service needs that neither exists nor will be made.

@@ -384,13 +384,13 @@ func (c cluster) has(n Need) error {
 	switch n.Kind {
 	case "network":
 		_, ok = c.networks[n.Name]
-		ok, how = ok || !known(n.Name), "shoal net create "+n.Name
+		ok, how = ok || !known(n.Name), advice.CreateNetwork.For(n.Name)
 	case string(spec.KindSecret):
 		_, ok = c.secrets[n.Name]
-		how = "shoal secret create " + n.Name + " FILE"
+		how = advice.CreateBlob.For(spec.KindSecret, n.Name)
 	default:
 		_, ok = c.configs[n.Name]
-		how = "shoal config create " + n.Name + " FILE"
+		how = advice.CreateBlob.For(spec.KindConfig, n.Name)
 	}
 	if ok {
 		return nil
@@ -399,7 +399,7 @@ func (c cluster) has(n Need) error {
 	if n.Place != "" {
 		at = n.Place + ": "
 	}
-	return fmt.Errorf("%s%s %s does not exist: create it with '%s'", at, n.Kind, n.Name, how)
+	return fmt.Errorf("%s%s %s does not exist: create it with %s", at, n.Kind, n.Name, how)
 }
 
 // blob compares a secret or config with the one that is there. A new version takes the place of

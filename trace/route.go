@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
@@ -121,7 +122,7 @@ func (c Cluster) toRoute(ctx context.Context, res Result, src end) (*Result, err
 		if info == nil {
 			return res.no("use http://", "%s has no certificate, because its routes have no TLS", host), nil
 		}
-		warning, hint = client.CertificateProblem(host, info), "see 'shoal route inspect "+host+"'"
+		warning, hint = client.CertificateProblem(host, info), "see 'shoal route inspect "+shellcmd.Quote(host)+"'"
 		if warning != "" && info.GetState() != spec.CertificateExpiring {
 			return res.no(hint, "%s", warning), nil
 		}

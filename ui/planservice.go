@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/conceal"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -114,7 +115,7 @@ func (p *plan) update(ctx context.Context, c *client.Client, svc *shoalv1.Servic
 		e.SetArgs(words)
 		command = append(command, "--args", shellquote.Join(words...))
 	}
-	p.Title, p.Command, p.service = "Update "+svc.Spec.Name, shellquote.Join(append(command, svc.Spec.Name)...), e.Request()
+	p.Title, p.Command, p.service = "Update "+svc.Spec.Name, shellcmd.Join(append(command, svc.Spec.Name)...), e.Request()
 	if p.Lines = differences(svc.Spec, e.Spec); len(p.Lines) == 0 {
 		return bad("the service runs this already: enter another image or other arguments")
 	}

@@ -71,9 +71,10 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 
 // commandTree returns the root of all commands, with their input and output.
 func commandTree(in io.Reader, out, errOut io.Writer) *cobra.Command {
-	root := rootCmd(&cli.Env{In: in, Out: out, Err: errOut, Version: versionString()})
+	c := &cli.Env{In: in, Out: cli.ForPeople(out), Err: cli.ForPeople(errOut), Version: versionString()}
+	root := rootCmd(c)
 	root.SetIn(in)
 	root.SetOut(out)
-	root.SetErr(errOut)
+	root.SetErr(c.Err)
 	return root
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
@@ -225,8 +226,8 @@ func (vs *volumes) copyWarning(vol *volume, c *volumeCopy) VolumeWarning {
 func keepHint(away string) string { return "keep both while the data on " + away + " is out of reach" }
 
 func lookAndRemove(node, volume string) string {
-	return fmt.Sprintf("look at it with 'shoal volume export --node %s %s', and remove it with %s",
-		node, volume, advice.RemoveUnusedCopy.For(node, volume))
+	return fmt.Sprintf("look at it with '%s', and remove it with %s",
+		shellcmd.Command("shoal volume export --node %s %s", node, volume), advice.RemoveUnusedCopy.For(node, volume))
 }
 
 // leftFor returns the copy that a service uses instead of one that it left, or nil.

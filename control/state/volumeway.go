@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
@@ -80,7 +79,7 @@ func (vs *volumes) apart(a, b data) (why, hint string) {
 func moveAdvice(volume string) string { return advice.MoveData.For(volume) }
 
 func giveUpAdvice(node string, names ...string) string {
-	return advice.GiveUpData.For(node, strings.Join(names, " "))
+	return advice.GiveUpData.For(node, names)
 }
 
 func isReady(n *node) bool { return n != nil && n.Status == spec.NodeReady }

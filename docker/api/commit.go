@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/msgio"
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 func (s *Server) containerPause(w http.ResponseWriter, r *http.Request) error {
@@ -97,7 +98,7 @@ func (s *Server) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 	if warnings == nil {
 		warnings = []string{}
 	}
-	return ok(w, container.UpdateResponse{Warnings: warnings})
+	return ok(w, container.UpdateResponse{Warnings: printable.Lines(warnings)})
 }
 
 func (s *Server) containerChanges(w http.ResponseWriter, r *http.Request) error {

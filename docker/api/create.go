@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/runtime/cgroup"
 	"github.com/shoalnet/shoal/spec"
@@ -72,7 +73,7 @@ func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	if err := s.arrived(ctx, t); err != nil {
 		return err
 	}
-	return answer(w, http.StatusCreated, container.CreateResponse{ID: t.GetId(), Warnings: append([]string{}, warnings...)})
+	return answer(w, http.StatusCreated, container.CreateResponse{ID: t.GetId(), Warnings: append([]string{}, printable.Lines(warnings)...)})
 }
 
 // arrived waits until this node has a new container, and has made its files and volumes.

@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // statusError is an error with the HTTP status that clients know it by.
@@ -75,7 +76,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if code >= http.StatusInternalServerError && code != http.StatusNotImplemented && code != http.StatusServiceUnavailable && text != outOfSequence {
 		s.log.Warn("Docker's API: a request failed", "method", r.Method, "path", r.URL.Path, "error", text)
 	}
-	_ = answer(w, code, map[string]string{"message": strings.TrimSpace(text)})
+	_ = answer(w, code, map[string]string{"message": printable.Indented(strings.TrimSpace(text))})
 }
 
 // absent gives an error that says that something is not there Docker's words.

@@ -17,6 +17,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 )
@@ -214,6 +215,7 @@ func (p *progress) end(err error) error {
 		return err
 	}
 	_, text := statusOf(err)
+	text = printable.Indented(text)
 	_, err = p.w.Write(compact(struct {
 		jsonstream.Message
 		Text string `json:"error"` // which docker-py reads

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/diagnosis/execfault"
@@ -106,7 +107,7 @@ func (s *Server) containerStop(w http.ResponseWriter, r *http.Request) error {
 	err = s.stop(r.Context(), c, how)
 	if isStatus(err, http.StatusServiceUnavailable) && c.GetService() == "" {
 		err = status(http.StatusServiceUnavailable, "%s. To end the container without the managers, run 'docker kill --signal %s %s' "+
-			"on its node", message(err), cmp.Or(c.GetSpec().GetStopSignal(), "TERM"), c.GetName())
+			"on its node", message(err), shellcmd.Quote(cmp.Or(c.GetSpec().GetStopSignal(), "TERM")), c.GetName())
 	}
 	return noContent(w, err)
 }

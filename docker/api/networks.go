@@ -19,6 +19,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -317,7 +318,7 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		warnings = append(warnings, "a bridge network is on this node only, and so are its services: use the driver overlay "+
 			"for all nodes")
 	}
-	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id, Warning: strings.Join(warnings, "; ")})
+	return answer(w, http.StatusCreated, network.CreateResponse{ID: n.Id, Warning: printable.Line(strings.Join(warnings, "; "))})
 }
 
 // createNetwork creates a network, if this node may.

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -197,7 +198,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 		return serviceTaken(ctx, s.c, err, sp.Name)
 	}
 	warnings = slices.Concat(warnings, v.GetWarnings())
-	return answer(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: v.Id, Warnings: warnings})
+	return answer(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: v.Id, Warnings: printable.Lines(warnings)})
 }
 
 // badSpec is a spec that makes no sense, unless it asks for what is not there.
@@ -238,7 +239,7 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return ok(w, swarm.ServiceUpdateResponse{Warnings: append(warnings, updated.GetWarnings()...)})
+	return ok(w, swarm.ServiceUpdateResponse{Warnings: printable.Lines(append(warnings, updated.GetWarnings()...))})
 }
 
 // changed is the spec that a service is to have after what a client posted.

@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/feature/volumes/volumehome"
@@ -88,7 +89,7 @@ func (s *Server) volumeList(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: append([]string{}, resp.GetWarnings()...)}
+	out := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: append([]string{}, printable.Lines(resp.GetWarnings())...)}
 	for _, v := range resp.GetVolumes() {
 		if d := volumeOf(r, v); f.part("name", d.Name) && f.is("driver", d.Driver) && f.labels("label", d.Labels) &&
 			(!whether || dangling == (len(v.GetInUse()) == 0 && !v.GetNeeded())) {

@@ -14,6 +14,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker/internal/containers"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // waitLook is how often a wait also looks at its container: the node's events end when its agent does.
@@ -42,7 +43,7 @@ func (s *Server) containerWait(w http.ResponseWriter, r *http.Request) error {
 	}
 	var out container.WaitResponse
 	if out.StatusCode, err = s.wait(ctx, c, until, ends); err != nil {
-		out.Error = &container.WaitExitError{Message: message(err)}
+		out.Error = &container.WaitExitError{Message: printable.Indented(message(err))}
 	}
 	_, err = w.Write(compact(out))
 	return err

@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	docker "github.com/moby/moby/client"
+
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 )
 
 // The Engine removes a network that only stopped containers use, in "docker network prune" for
@@ -65,7 +67,7 @@ func (r *run) rebindAll(ctx, session context.Context, former map[string]string, 
 				continue
 			}
 			if err := r.rebind(ctx, session, c.ID, name); err != nil {
-				findings = append(findings, fmt.Sprintf("Docker's container %.12s can't start, because its network %s was removed and created again: %v: run 'docker network connect %s %.12s'", c.ID, name, err, name, c.ID))
+				findings = append(findings, fmt.Sprintf("Docker's container %.12s can't start, because its network %s was removed and created again: %v: run 'docker network connect %s %.12s'", c.ID, name, err, shellcmd.Quote(name), c.ID))
 			}
 		}
 	}

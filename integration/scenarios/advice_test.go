@@ -22,7 +22,6 @@ var unfollowed = map[advice.Command]string{
 	advice.MoveAddress:      needsPackets,
 	advice.RenewCertificate: "its state needs an ACME server",
 	advice.RemoveLostNode:   "only the page and a join that fails half-way propose it",
-	advice.CreateNetwork:    "its state needs a swarm with a network that Shoal can't have",
 	advice.LogIn:            "its state needs containerd's registry client",
 	advice.RaiseMemory:      "simulated nodes enforce no limits",
 	advice.NewCredential:    "the user whose credential has expired can't connect to read it",

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/overlay"
 )
@@ -182,7 +183,7 @@ func (s *space) foreign(name string) error {
 	if s.name == "" {
 		where, cmd = "the host's namespace", "ip link"
 	}
-	return fmt.Errorf("%s has a device %s that is not Shoal's (it lacks Shoal's alias): remove it with '%s del %s', or rename it", where, name, cmd, name)
+	return fmt.Errorf("%s has a device %s that is not Shoal's (it lacks Shoal's alias): remove it with '%s del %s', or rename it", where, name, cmd, shellcmd.Quote(name))
 }
 
 // finish marks a device that was made under a temporary name and renames it.

@@ -14,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
@@ -148,7 +149,7 @@ func (d *Dataplane) reportStrays(have *overlay.State, w *wants, p *place) {
 				slices.Contains(fallback, name) && a.Flags&net.FlagUp == 0 {
 				continue
 			}
-			have.Add(overlay.Remark{Netns: w.ns, What: fmt.Sprintf("device %s is not Shoal's: remove it with 'ip -n %s link del %s', or take it back with 'ip -n %s link set %s netns 1'", name, w.ns, name, w.ns, name)})
+			have.Add(overlay.Remark{Netns: w.ns, What: fmt.Sprintf("device %s is not Shoal's: remove it with 'ip -n %s link del %s', or take it back with 'ip -n %s link set %s netns 1'", name, w.ns, shellcmd.Quote(name), w.ns, shellcmd.Quote(name))})
 		}
 	} else {
 		d.reportHost(have, w, p)

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
@@ -52,7 +53,7 @@ func closedPortFindings(ctx context.Context, tracer trace.Walker, v *spec.View, 
 			// A packet that gets to the hook input is one for which this node has no replica.
 			case !r.BySource && causeof.Trace(r).Code == cause.HostFirewall && r.Steps[len(r.Steps)-1].At != reserved.Input:
 				out = append(out, blockedPort(int(p.Published), closed,
-					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", netip.AddrPortFrom(to, p.Published))))
+					fmt.Sprintf("let the clients that should reach it pass that chain; 'shoal trace CLIENT %s' shows how", shellcmd.Quote(netip.AddrPortFrom(to, p.Published).String()))))
 			case p.Floating == "" && !p.Addr.IsValid(): // one port stands for all
 				out, others = append(out, noWayBack(ctx, tracer, n, others, p)...), nil
 			case p.Floating != "":

@@ -36,7 +36,7 @@ func (a *Server) volumeBlockers(name string, running bool) func(context.Context)
 		slices.Sort(global)
 		var steps []string
 		if len(zeros) > 0 {
-			steps = append(steps, "stop its services with "+advice.StopUsers.For(strings.Join(slices.Compact(zeros), " ")))
+			steps = append(steps, "stop its services with "+advice.StopUsers.For(slices.Compact(zeros)))
 		}
 		if len(global) > 0 {
 			steps = append(steps, "take service "+spec.Few(global)+" off this node")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
@@ -71,7 +72,7 @@ func (w *Watcher) cardFindings(peers []spec.Peer) (out []doctor.Finding) {
 func offloadHint(node string, devs []string) string {
 	var commands []string
 	for _, dev := range devs {
-		commands = append(commands, "ethtool -K "+dev+" tx off")
+		commands = append(commands, "ethtool -K "+shellcmd.Quote(dev)+" tx off")
 	}
 	return fmt.Sprintf("run '%s' on %s; to make that last, add 'ExecStartPre=%s' to [Service] with 'systemctl edit shoal'",
 		strings.Join(commands, "; "), node, strings.Join(commands, "' and 'ExecStartPre="))

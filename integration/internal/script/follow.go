@@ -9,7 +9,7 @@ import (
 )
 
 // formatVerb finds the verbs of fmt in a format that is quoted for a pattern.
-var formatVerb = regexp.MustCompile(`%(\\\.\d+)?[sq]`)
+var formatVerb = regexp.MustCompile(`%(\\\.\d+)?s`)
 
 // follow runs the command that the last output proposes. The arguments after its name replace the words in capitals,
 // like NODE=node2, or are added to the command.
@@ -25,7 +25,7 @@ func (s *scenario) follow(args []string) {
 	if match == nil {
 		s.Fatalf("the last output doesn't propose 'shoal %s'", all[i].Format)
 	}
-	words := strings.Fields(match[1])
+	words := strings.Split(match[1], " ") // a quoted argument may be several, and is joined again
 	for _, arg := range args[1:] {
 		if at := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(arg, w+"=") && w == strings.ToUpper(w) }); at >= 0 {
 			words[at] = arg[len(words[at])+1:]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -78,11 +77,15 @@ func (d *draining) look(resp *shoalv1.ListVolumesResponse, now time.Time) (done 
 	} else if d.stalled.IsZero() {
 		d.stalled = now
 	}
-	switch text := strings.Join(left, "\n"); {
+	lines := make([]error, len(left))
+	for i, line := range left {
+		lines[i] = goesOn{errors.New(line)}
+	}
+	switch why := errors.Join(lines...); {
 	case stalled && now.Sub(d.stalled) > stalledAfter:
-		return true, errors.Join(d.kept, goesOn{errors.New(text)})
+		return true, errors.Join(d.kept, why)
 	case now.Sub(d.moved) > standstill+patience:
-		return true, goesOn{fmt.Errorf("nothing has changed for %s: %s", now.Sub(d.moved).Round(time.Minute), text)}
+		return true, fmt.Errorf("nothing has changed for %s: %w", now.Sub(d.moved).Round(time.Minute), why)
 	}
 	return false, nil
 }

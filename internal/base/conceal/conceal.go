@@ -94,5 +94,9 @@ func (h Hider) Error(err error) error {
 	if err == nil || h.Text(err.Error()) == err.Error() {
 		return err
 	}
-	return errors.New(h.Text(err.Error())) // whoever unwraps an error would find the secret again
+	var lines []error // new ones, because whoever unwraps an error would find the secret again
+	for line := range strings.SplitSeq(h.Text(err.Error()), "\n") {
+		lines = append(lines, errors.New(line))
+	}
+	return errors.Join(lines...)
 }

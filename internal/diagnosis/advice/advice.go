@@ -3,8 +3,9 @@
 package advice
 
 import (
-	"fmt"
 	"slices"
+
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 )
 
 // Command is a command of shoal that leads out of one kind of state.
@@ -13,8 +14,10 @@ type Command struct {
 	Format string // its words after "shoal", for fmt. The user replaces those in capitals
 }
 
-// For returns the command for some objects, in quotes.
-func (c Command) For(args ...any) string { return "'shoal " + fmt.Sprintf(c.Format, args...) + "'" }
+// For returns the command for some objects, in single quotes. It quotes the arguments as [shellcmd.Command] does.
+func (c Command) For(args ...any) string {
+	return "'shoal " + shellcmd.Command(c.Format, args...) + "'"
+}
 
 var all []Command
 

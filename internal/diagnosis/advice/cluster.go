@@ -10,7 +10,7 @@ var (
 
 // For users and their machines.
 var (
-	AddGrant      = define("add-grant", "user update --grant-add %.150s %s")
+	AddGrant      = define("add-grant", "user update --grant-add %s %s")
 	RaiseQuota    = define("raise-quota", "user update --quota KIND=AMOUNT %s")
 	Invite        = define("invite", "user update --invite %s")
 	NewCredential = define("new-credential", "user update --credential %s")
@@ -23,6 +23,7 @@ var (
 var (
 	CreateNetwork    = define("create-network", "net create %s")
 	CreateEncrypted  = define("create-encrypted", "net create --opt encrypted NAME")
+	CreateGuarded    = define("create-guarded", "net create --%s NAME")
 	ConnectTask      = define("connect-task", "net connect %s %s")
 	ConnectService   = define("connect-service", "svc update --network-add %s %s")
 	AllowFrom        = define("allow-from", "svc update --allow-from-add %s %s")

@@ -4,7 +4,7 @@ package advice
 var (
 	ActivateNode      = define("activate-node", "node update --availability active %s")
 	LabelNode         = define("label-node", "node update --label-add %s=%s NODE")
-	RemoveConstraint  = define("remove-constraint", "svc update --constraint-rm %q %s")
+	RemoveConstraint  = define("remove-constraint", "svc update --constraint-rm %s %s")
 	ChangeConstraints = define("change-constraints", "svc update --constraint-rm CONSTRAINT %s")
 	AllowMore         = define("allow-more", "svc update --replicas-max-per-node N %s")
 	ReserveLessCPU    = define("reserve-less-cpu", "svc update --reserve-cpu CPUS %s")
@@ -42,6 +42,7 @@ var (
 	DestroyImage = define("destroy-image", "image rm --force %s")
 	CopyImage    = define("copy-image", "image save --node %s %s | shoal image load --node NODE")
 	LogIn        = define("log-in", "login %s")
+	CreateBlob   = define("create-blob", "%s create %s FILE")
 	ReplaceBlob  = define("replace-blob", "%s update %s FILE")
 	DetachBlob   = define("detach-blob", "svc update --%s-rm %s %s")
 )

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/nftables"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
@@ -52,7 +53,7 @@ func fileWarnings(etc string, needsDevices func() bool) (out []*warning) {
 			seen[path] = true
 			f := scan(path)
 			patterns = append(patterns, f.includes...)
-			hint := "delete the tables whose names begin with shoal from that file, and test it with 'nft -c -f " + path + "'"
+			hint := "delete the tables whose names begin with shoal from that file, and test it with 'nft -c -f " + shellcmd.Quote(path) + "'"
 			if f.badLine > 0 {
 				out = append(out, ofSaved(fmt.Sprintf("%s has tables of an earlier Shoal that nft can't load (line %d), so this machine "+
 					"would boot without its firewall", path, f.badLine), hint))

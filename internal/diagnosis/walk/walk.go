@@ -24,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
@@ -588,7 +589,7 @@ func (w *walk) notForwarded(dev string) bool {
 		if v, err := os.ReadFile("/proc/sys/" + k); err != nil || strings.TrimSpace(string(v)) != "0" {
 			continue
 		}
-		cmd := "sysctl -w " + k + "=1" // with dots, sysctl(8) would misread a device like eth0.7
+		cmd := "sysctl -w " + shellcmd.Quote(k+"=1") // with dots, sysctl(8) would misread a device like eth0.7
 		if w.at.Netns != "" {
 			cmd = "ip netns exec " + w.at.Netns + " " + cmd
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 )
 
@@ -86,7 +87,7 @@ func (t *Table) obstacle(paths []string, shared bool, jobs []string) (waitFor st
 			waitFor = e.dir
 		case needed && e.guarded():
 			return "", fmt.Errorf("%s is not mounted, so the task would use the node's own disk: "+
-				"run 'mount %[1]s' on the node, or remove it from %s", e.dir, e.file)
+				"run 'mount %s' on the node, or remove it from %s", e.dir, shellcmd.Quote(e.dir), e.file)
 		}
 	}
 	return waitFor, nil

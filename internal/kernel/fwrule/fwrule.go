@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 )
 
 // Place is where new rules go: before a rule of a chain, or at the chain's end.
@@ -55,9 +57,9 @@ func (p Place) Jump(m Match, chain string) string { return p.iptables(m, chain) 
 // Delete returns a command that removes the rule at a place.
 func (p Place) Delete() string {
 	if p.Tool == "" {
-		return fmt.Sprintf("nft delete rule %s %s handle %d", p.Table, p.Chain, p.Handle)
+		return fmt.Sprintf("nft delete rule %s %s handle %d", p.Table, shellcmd.Quote(p.Chain), p.Handle)
 	}
-	return fmt.Sprintf("%s -D %s %d", p.command(), p.Chain, p.Position)
+	return fmt.Sprintf("%s -D %s %d", p.command(), shellcmd.Quote(p.Chain), p.Position)
 }
 
 // command returns the Tool with its table.
@@ -79,8 +81,8 @@ func (w *words) add(when bool, format string, args ...any) {
 
 func (p Place) iptables(m Match, target string) string {
 	w := words{p.command()}
-	w.add(p.Position == 0, "-A %s", p.Chain)
-	w.add(p.Position > 0, "-I %s %d", p.Chain, p.Position)
+	w.add(p.Position == 0, "-A %s", shellcmd.Quote(p.Chain))
+	w.add(p.Position > 0, "-I %s %d", shellcmd.Quote(p.Chain), p.Position)
 	w.add(m.In != "", "-i %s+", m.In)
 	w.add(m.Out != "", "-o %s+", m.Out)
 	w.add(len(m.From) > 0, "-s %s", list(m.From))
@@ -93,8 +95,8 @@ func (p Place) iptables(m Match, target string) string {
 
 func (p Place) nft(m Match) []string {
 	w := words{"nft"}
-	w.add(p.Position == 0, "add rule %s %s", p.Table, p.Chain)
-	w.add(p.Position > 0, "insert rule %s %s handle %d", p.Table, p.Chain, p.Handle)
+	w.add(p.Position == 0, "add rule %s %s", p.Table, shellcmd.Quote(p.Chain))
+	w.add(p.Position > 0, "insert rule %s %s handle %d", p.Table, shellcmd.Quote(p.Chain), p.Handle)
 	w.add(m.In != "", `iifname "%s*"`, m.In)
 	w.add(m.Out != "", `oifname "%s*"`, m.Out)
 	w = append(w, nftAddrs("saddr", m.From)...)

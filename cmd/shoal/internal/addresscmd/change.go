@@ -109,8 +109,8 @@ move together. The command returns when a node holds it.`,
 				return nil
 			}
 			if _, err := c.API().AwaitAddress(cmd.Context(), made.GetId(), ""); err != nil {
-				return cli.Pending("%s\nThe address was created, and a node takes it as soon as one can. "+
-					"%s removes it", client.Message(err), advice.RemoveAddress.For(made.GetName()))
+				return cli.Pending("%w\nThe address was created, and a node takes it as soon as one can. "+
+					"%s removes it", errors.New(client.Message(err)), advice.RemoveAddress.For(made.GetName()))
 			}
 			return nil
 		},

@@ -15,7 +15,7 @@ const DefaultSocket = "/run/shoal/shoal.sock"
 // Env holds what all commands share: their input and output, the global flags, and the agent's client.
 type Env struct {
 	In       io.Reader
-	Out, Err io.Writer
+	Out, Err io.Writer // of ForPeople
 	Socket   string
 	Output   string // "", json, wide
 	Version  string // of this program

@@ -60,7 +60,7 @@ func changeOf(err error) string {
 func WriteError(w io.Writer, err error) {
 	text := client.Message(err)
 	if os.Getenv(errorsVar) != "json" {
-		fmt.Fprintln(w, "shoal:", text)
+		fmt.Fprintln(Paragraphs(w), "shoal:", errorText(err))
 		return
 	}
 	if f, ok := errors.AsType[failures](err); ok {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // OutputFlag declares -o on a command, with the allowed values.
@@ -28,15 +30,15 @@ func (c *Env) OutputFlag(cmd *cobra.Command, allowed ...string) {
 	}
 }
 
-// Table writes rows with aligned columns.
+// Table writes rows with aligned columns, each on one line.
 func (c *Env) Table(rows [][]string) {
-	w := tabwriter.NewWriter(c.Out, 0, 8, 2, ' ', 0)
+	w := tabwriter.NewWriter(Raw(c.Out), 0, 8, 2, ' ', 0)
 	for _, r := range rows {
 		for i, cell := range r {
 			if i > 0 {
 				fmt.Fprint(w, "\t")
 			}
-			fmt.Fprint(w, cell)
+			fmt.Fprint(w, printable.Line(cell))
 		}
 		fmt.Fprintln(w)
 	}
@@ -44,18 +46,22 @@ func (c *Env) Table(rows [][]string) {
 }
 
 // JSON writes a value as indented JSON.
-func (c *Env) JSON(v any) error {
-	e := json.NewEncoder(c.Out)
-	e.SetIndent("", "  ")
-	e.SetEscapeHTML(false)
-	return e.Encode(v)
-}
+func (c *Env) JSON(v any) error { return c.writeJSON(v, "  ") }
 
 // JSONLine writes a value as JSON on one line, for streams.
-func (c *Env) JSONLine(v any) error {
-	e := json.NewEncoder(c.Out)
+func (c *Env) JSONLine(v any) error { return c.writeJSON(v, "") }
+
+func (c *Env) writeJSON(v any, indent string) error {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetIndent("", indent)
 	e.SetEscapeHTML(false)
-	return e.Encode(v)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	// In valid UTF-8, what the encoder has left gets an escape that JSON has too.
+	_, err := Paragraphs(c.Out).Write(bytes.ToValidUTF8(b.Bytes(), []byte("\ufffd")))
+	return err
 }
 
 // Warn prints what nodes can't do for a service or task that is otherwise as wanted.

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // Progress shows on a terminal that something goes on, until the returned function is called.
 func (c *Env) Progress(what string) func() {
-	if !c.Terminal() {
+	if !c.ErrIsTerminal() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -22,10 +24,10 @@ func (c *Env) Progress(what string) func() {
 		defer close(done)
 		start := time.Now()
 		for {
-			fmt.Fprintf(c.Err, "\r%s (%s) \033[K", what, time.Since(start).Round(time.Second))
+			c.Overwrite(fmt.Sprintf("%s (%s) ", what, time.Since(start).Round(time.Second)))
 			select {
 			case <-ctx.Done():
-				fmt.Fprint(c.Err, "\r\033[K")
+				c.Overwrite("")
 				return
 			case <-time.After(time.Second):
 			}
@@ -37,13 +39,19 @@ func (c *Env) Progress(what string) func() {
 	}
 }
 
+// Overwrite replaces the last line of standard error, which must be a terminal.
+func (c *Env) Overwrite(line string) {
+	fmt.Fprint(Raw(c.Err), "\r\033[K")
+	fmt.Fprint(c.Err, line)
+}
+
 // StandardWidth is the length of a line where no terminal says otherwise.
 const StandardWidth = 80
 
 // Width returns the width of the output, and whether it is a terminal.
 func (c *Env) Width() (columns int, terminal bool) {
-	f, ok := c.Out.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
+	f := terminalOf(Raw(c.Out))
+	if f == nil {
 		return StandardWidth, false
 	}
 	if w, _, err := term.GetSize(int(f.Fd())); err == nil && w > 0 {
@@ -52,21 +60,19 @@ func (c *Env) Width() (columns int, terminal bool) {
 	return StandardWidth, true
 }
 
-// Confirm asks a question at the terminal. Without a terminal the answer is no.
+// Confirm asks a question at the terminal. The answer is no if nobody can see it, or type an answer.
 func (c *Env) Confirm(question string) bool {
-	in, ok := c.In.(*os.File)
-	if !ok || !term.IsTerminal(int(in.Fd())) {
+	if !c.InIsTerminal() || !c.ErrIsTerminal() {
 		return false
 	}
-	fmt.Fprintf(c.Err, "%s [y/N] ", question)
-	line, _ := bufio.NewReader(in).ReadString('\n')
+	fmt.Fprintf(Paragraphs(c.Err), "%s [y/N] ", question)
+	line, _ := bufio.NewReader(c.In).ReadString('\n')
 	return strings.HasPrefix(strings.ToLower(strings.TrimSpace(line)), "y")
 }
 
 // OwnTerminal returns standard input if it is a terminal. If it isn't and needed is set, it fails.
 func (c *Env) OwnTerminal(needed bool) (*os.File, error) {
-	in, ok := c.In.(*os.File)
-	if ok && term.IsTerminal(int(in.Fd())) {
+	if in := terminalOf(c.In); in != nil {
 		return in, nil
 	}
 	if needed {
@@ -75,15 +81,9 @@ func (c *Env) OwnTerminal(needed bool) (*os.File, error) {
 	return nil, nil
 }
 
-// Terminal reports whether standard error is a terminal.
-func (c *Env) Terminal() bool {
-	f, ok := c.Err.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
 // Clip shortens s to n characters on one line.
 func Clip(s string, n int) string {
-	s = strings.Join(strings.Fields(s), " ")
+	s = printable.Line(strings.Join(strings.Fields(s), " "))
 	if r := []rune(s); len(r) > n {
 		return string(r[:n-1]) + "…"
 	}

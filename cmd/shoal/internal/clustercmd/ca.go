@@ -41,9 +41,9 @@ func caShow(c *cli.Env) *cobra.Command {
 			case c.Output == "json":
 				return c.JSON(map[string]any{"cluster": m.Cluster, "root": root(m.Root), "old": root(m.Old), "waiting": m.Waiting, "lost": m.Lost})
 			case certs:
-				fmt.Fprint(c.Out, pemOf(m.Root.GetCertificate()))
+				fmt.Fprint(c.Data(), pemOf(m.Root.GetCertificate()))
 				if m.Old != nil {
-					fmt.Fprint(c.Out, pemOf(m.Old.Certificate))
+					fmt.Fprint(c.Data(), pemOf(m.Old.Certificate))
 				}
 				return nil
 			}

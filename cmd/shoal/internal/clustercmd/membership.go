@@ -56,13 +56,13 @@ secret is next removed.`,
 				PrintRecovered(c, resp)
 				return nil
 			}
-			fmt.Fprintf(c.Out, "Created cluster %s, with this node (%s) as its manager.\n\nTo add a worker, start its agent and run on it:\n\n    %s\n\nTo add a manager, run 'shoal token show manager' here and follow the instructions.\nA cluster with three managers tolerates the loss of one.\n",
+			fmt.Fprintf(cli.Paragraphs(c.Out), "Created cluster %s, with this node (%s) as its manager.\n\nTo add a worker, start its agent and run on it:\n\n    %s\n\nTo add a manager, run 'shoal token show manager' here and follow the instructions.\nA cluster with three managers tolerates the loss of one.\n",
 				resp.Cluster, n.Name, joinCommand(resp.WorkerToken, api.OuterAddr(n)))
 			if at, err := netip.ParseAddrPort(api.OuterAddr(n)); err == nil && c.Context() == contexts.Default && !ownAddr(at.Addr()) {
 				fmt.Fprintf(c.Err, "warning: no interface of this machine has the address %s: other nodes reach this one only if a NAT forwards it here\n", at.Addr())
 			}
 			if k := resp.UnlockKey; k != "" {
-				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted. After a restart of its agent, a manager needs this\nkey ('shoal unlock'). Don't store it on the managers' disks:\n\n    %s\n", k)
+				fmt.Fprintf(cli.Paragraphs(c.Out), "\nThe managers' state on disk is encrypted. After a restart of its agent, a manager needs this\nkey ('shoal unlock'). Don't store it on the managers' disks:\n\n    %s\n", k)
 			}
 			return nil
 		},
@@ -88,7 +88,7 @@ func PrintRecovered(c *cli.Env, m *shoalv1.InitResponse) {
 		for _, n := range m.Lost {
 			names = append(names, n.Name)
 		}
-		fmt.Fprintf(c.Out, "These managers were removed from Raft, and are rejected if they come back: %s.\nRemove them with 'shoal node rm'. 'shoal token show manager' prints the command that adds\na manager. A cluster with three managers tolerates the loss of one.\n", strings.Join(names, ", "))
+		fmt.Fprintf(cli.Paragraphs(c.Out), "These managers were removed from Raft, and are rejected if they come back: %s.\nRemove them with 'shoal node rm'. 'shoal token show manager' prints the command that adds\na manager. A cluster with three managers tolerates the loss of one.\n", strings.Join(names, ", "))
 	}
 }
 

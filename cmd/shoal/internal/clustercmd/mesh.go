@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -45,11 +44,11 @@ func enableMesh(ctx context.Context, c *cli.Env) error {
 }
 
 func notInMesh(outside []*shoalv1.EnableMeshResponse_Outside) error {
-	lines := []string{fmt.Sprintf("nodes that aren't in the mesh yet: %d; they move as soon as they can", len(outside))}
+	lines := []error{fmt.Errorf("nodes that aren't in the mesh yet: %d; they move as soon as they can", len(outside))}
 	for _, o := range outside {
 		if o.GetWhy() != "" && len(lines) <= 5 {
-			lines = append(lines, o.GetNode()+": "+o.GetWhy())
+			lines = append(lines, errors.New(o.GetNode()+": "+o.GetWhy()))
 		}
 	}
-	return errors.New(strings.Join(lines, "\n"))
+	return errors.Join(lines...)
 }

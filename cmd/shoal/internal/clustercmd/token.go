@@ -9,12 +9,13 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/uicmd"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // joinCommand is what to type on a node that is to join.
 func joinCommand(token, addr string) string {
-	return fmt.Sprintf("shoal join --token %s %s", token, short(addr))
+	return fmt.Sprintf("shoal join --token %s %s", token, shellcmd.Quote(short(addr)))
 }
 
 func tokenCmd(c *cli.Env) *cobra.Command {
@@ -65,7 +66,7 @@ func printToken(c *cli.Env, m *shoalv1.ShowTokenResponse, role string, quiet boo
 	case quiet || host == "":
 		fmt.Fprintln(c.Out, m.Token)
 	default:
-		fmt.Fprintf(c.Out, "To add a %s, start its agent and run on it:\n\n    %s\n", role, joinCommand(m.Token, host))
+		fmt.Fprintf(cli.Paragraphs(c.Out), "To add a %s, start its agent and run on it:\n\n    %s\n", role, joinCommand(m.Token, host))
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ one afterwards.`,
 				fmt.Fprintln(c.Out, resp.Key)
 				return nil
 			}
-			fmt.Fprintln(c.Out, unlockKeyText+resp.Key)
+			fmt.Fprintln(cli.Paragraphs(c.Out), unlockKeyText+resp.Key)
 			return nil
 		}}
 	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the unlock key")

@@ -111,7 +111,7 @@ func setAutolock(ctx context.Context, c *cli.Env, on bool) error {
 		return err
 	}
 	if key := resp.Key; key != "" { // before the wait, which may fail
-		fmt.Fprintln(c.Out, unlockKeyText+key)
+		fmt.Fprintln(cli.Paragraphs(c.Out), unlockKeyText+key)
 	}
 	down, err := c.API().AwaitAutolock(ctx)
 	if err != nil {

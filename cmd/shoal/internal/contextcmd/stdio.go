@@ -29,7 +29,7 @@ func dialStdio(c *cli.Env) *cobra.Command {
 				_, _ = io.Copy(conn, c.In)
 				_ = conn.Close()
 			}()
-			_, _ = io.Copy(c.Out, conn) // the client sees how the connection has ended
+			_, _ = io.Copy(cli.Raw(c.Out), conn) // the client sees how the connection has ended
 			return nil
 		},
 	}

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/docker/cli/cli/connhelper/commandconn"
-	shellquote "github.com/kballard/go-shellquote"
+
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 )
 
 // Greeting is the line that 'shoal dial-stdio' writes when it has reached its agent.
@@ -82,7 +83,7 @@ func runSSH(ctx context.Context, endpoint string) (net.Conn, error) {
 		remote = append(remote, "--socket", u.Path)
 	}
 	conn, err := commandconn.New(context.WithoutCancel(ctx), "ssh",
-		append(args, "--", u.Hostname(), shellquote.Join(remote...))...)
+		append(args, "--", u.Hostname(), shellcmd.Join(remote...))...)
 	if err != nil {
 		return nil, err
 	}

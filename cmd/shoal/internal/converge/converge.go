@@ -68,14 +68,14 @@ func Canary(ctx context.Context, c *cli.Env, s *shoalv1.Service, verdict, quiet 
 func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
 	wait func(show func(client.Convergence)) error,
 ) error {
-	tty := c.Terminal() && !quiet
+	tty := c.ErrIsTerminal() && !quiet
 	last, said := "", ""
 	var pulls Pulls
 	open := false // a terminal's line is written over until it is done
 	err := wait(func(now client.Convergence) {
 		switch {
 		case (now.Done || now.Verdict != "") && tty:
-			fmt.Fprintf(c.Err, "\r\033[K%s\n", now.Line)
+			c.Overwrite(now.Line + "\n")
 			open = false
 		case quiet:
 		case now.Done:
@@ -89,7 +89,7 @@ func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
 			show := now.Line
 			// A reason, whole, has lines of its own on a terminal.
 			if tty && now.Reason != "" && now.Reason != said {
-				fmt.Fprintf(c.Err, "\r\033[K%s\n", now.Reason)
+				c.Overwrite(now.Reason + "\n")
 				said, last = now.Reason, ""
 			} else if !tty && now.Reason != "" {
 				show += " (" + now.Reason + ")"
@@ -99,7 +99,7 @@ func follow(ctx context.Context, c *cli.Env, s *shoalv1.Service, quiet bool,
 				return
 			}
 			if last = show; tty {
-				fmt.Fprintf(c.Err, "\r\033[K%s", cli.Clip(show, 79))
+				c.Overwrite(cli.Clip(show, 79))
 				open = true
 			} else {
 				fmt.Fprintln(c.Err, show)

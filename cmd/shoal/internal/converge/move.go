@@ -32,18 +32,18 @@ func NewMoveView(c *cli.Env, quiet bool) *MoveView {
 // Show prints the state of a move.
 func (v *MoveView) Show(m *shoalv1.VolumeMove) {
 	line, same := client.MoveLine(m), v.phases[m.Id] == m.Phase+m.GetWaitsFor()
-	if v.quiet || same && (m.Phase != spec.MoveCopying || m.GetStalled() || line == v.last || !v.c.Terminal() && time.Since(v.at) < logProgressEvery) {
+	if v.quiet || same && (m.Phase != spec.MoveCopying || m.GetStalled() || line == v.last || !v.c.ErrIsTerminal() && time.Since(v.at) < logProgressEvery) {
 		return
 	}
 	v.phases[m.Id], v.last, v.at = m.Phase+m.GetWaitsFor(), line, time.Now()
-	if !v.c.Terminal() {
+	if !v.c.ErrIsTerminal() {
 		fmt.Fprintln(v.c.Err, line)
 		return
 	}
 	if v.open != "" && (!same || v.open != m.Id) {
 		fmt.Fprintln(v.c.Err)
 	}
-	fmt.Fprintf(v.c.Err, "\r\033[K%s", line)
+	v.c.Overwrite(line)
 	v.open = m.Id
 }
 

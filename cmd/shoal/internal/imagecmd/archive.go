@@ -38,8 +38,8 @@ func imageLoad(c *cli.Env) *cobra.Command {
 				}
 				defer f.Close()
 				in = f
-			} else if _, err := c.OwnTerminal(false); err != nil {
-				return err
+			} else if c.InIsTerminal() {
+				return cli.UsageError(cmd, cli.ErrArchiveAtTerminal)
 			}
 			id, err := c.NodeRef(cmd, node)
 			if err != nil {

@@ -54,12 +54,12 @@ func imagePull(c *cli.Env) *cobra.Command {
 				return err
 			}
 			defer stream.Close()
-			tty, last := c.Terminal() && !quiet, ""
+			tty, last := c.ErrIsTerminal() && !quiet, ""
 			for stream.Receive() {
 				m := stream.Msg()
 				if m.Done != "" {
 					if tty {
-						fmt.Fprint(c.Err, "\r\033[K")
+						c.Overwrite("")
 					}
 					fmt.Fprintln(c.Out, m.Done)
 					return nil
@@ -67,7 +67,7 @@ func imagePull(c *cli.Env) *cobra.Command {
 				switch {
 				case quiet || m.Progress == last:
 				case tty:
-					fmt.Fprintf(c.Err, "\r\033[K%s", cli.Clip(m.Progress, 79))
+					c.Overwrite(cli.Clip(m.Progress, 79))
 				default:
 					fmt.Fprintln(c.Err, m.Progress)
 				}

@@ -60,7 +60,7 @@ func spreadTo(ctx context.Context, c *cli.Env) (*spread, error) {
 
 // spreadImages has the other nodes take images that this one has.
 func spreadImages(ctx context.Context, c *cli.Env, s *spread, images []string, quiet bool) error {
-	live := c.Terminal() && !quiet
+	live := c.ErrIsTerminal() && !quiet
 	var failed []string
 	for _, image := range images {
 		said := map[string]string{} // by node, while it takes the image
@@ -69,7 +69,7 @@ func spreadImages(ctx context.Context, c *cli.Env, s *spread, images []string, q
 				delete(said, node)
 			}
 			if live {
-				fmt.Fprint(c.Err, "\r\033[K")
+				c.Overwrite("")
 			}
 			if progress == "" && !quiet {
 				fmt.Fprintf(c.Err, "%s: loaded %s\n", node, image)
@@ -84,7 +84,7 @@ func spreadImages(ctx context.Context, c *cli.Env, s *spread, images []string, q
 			}
 		})
 		if live {
-			fmt.Fprint(c.Err, "\r\033[K")
+			c.Overwrite("")
 		}
 		if err != nil {
 			return err

@@ -55,9 +55,9 @@ func FileLines(flag string, files []string) ([]string, error) {
 			}
 			switch {
 			case key == "":
-				return fmt.Errorf("%s %s:%d: %q has no key before the =: write KEY=value", flag, file, n, l)
+				return fmt.Errorf("%s %s:%d: the line has no key before the =: write KEY=value", flag, file, n)
 			case strings.ContainsFunc(key, unicode.IsSpace):
-				return fmt.Errorf("%s %s:%d: the key in %q has a space: write KEY=value, with no space before the = and no 'export'", flag, file, n, l)
+				return fmt.Errorf("%s %s:%d: the key has a space: write KEY=value, with no space before the = and no 'export'", flag, file, n)
 			}
 			out = append(out, l)
 			return nil

@@ -38,7 +38,7 @@ func TestEnvFile(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"A=1\nKEY = value\n": ":2: the key in \"KEY = value\" has a space", "export A=1": ":1: the key", "\n\n=x": ":3: \"=x\" has no key", "two words": ":1: the key",
+		"A=1\nKEY = value\n": ":2: the key has a space", "export A=1": ":1: the key", "\n\n=x": ":3: the line has no key", "two words": ":1: the key",
 		"A=1\nB\x00=\x002\x00": "line 2 holds a NUL byte: save the file as UTF-8", "K\u00a0=v": ":1: the key", "A=1\nB=caf\xe9\nC=\xe9": "line 2 is not UTF-8 text",
 	} {
 		if got, err := read(text); err == nil || !strings.Contains(err.Error(), want) {

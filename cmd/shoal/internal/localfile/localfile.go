@@ -56,10 +56,10 @@ func dirOf(path string) string {
 // done is called without an error.
 func Archive(c *cli.Env, cmd *cobra.Command, path string, mode os.FileMode) (out io.Writer, done func(error) error, err error) {
 	if path == "" {
-		if c.Terminal() {
+		if c.OutIsTerminal() {
 			return nil, nil, cli.UsageError(cmd, errors.New("won't write an archive to a terminal: use -o FILE, or redirect the output"))
 		}
-		return c.Out, func(err error) error { return err }, nil
+		return cli.Raw(c.Out), func(err error) error { return err }, nil
 	}
 	if err := NotInPlaceOf(path); err != nil {
 		return nil, nil, err

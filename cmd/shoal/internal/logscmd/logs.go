@@ -260,7 +260,7 @@ func logSink(c *cli.Env, lf *logFlags) client.LogSink {
 			if m.Stderr {
 				w = c.Err
 			}
-			_, _ = w.Write(lf.line(t, m))
+			_, _ = cli.Raw(w).Write(lf.line(t, m))
 		},
 		Note: func(t *shoalv1.Task, text string) {
 			if t != nil {

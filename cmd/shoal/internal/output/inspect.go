@@ -56,7 +56,7 @@ func Formatted[T any](c *cli.Env, cmd *cobra.Command, format string, vs []T, doc
 		if err != nil {
 			return cli.UsageError(cmd, fmt.Errorf("--format %q: %w", format, err))
 		}
-		fmt.Fprintln(c.Out, text)
+		fmt.Fprintln(c.Data(), text)
 	}
 	return nil
 }

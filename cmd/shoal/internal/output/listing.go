@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // Listing holds what every ls shares: a table, -o json or wide, -q, --filter and --format, as Docker has them.
@@ -141,7 +142,7 @@ func (l *Listing[T]) Print(c *cli.Env, cmd *cobra.Command, all []T) error {
 		var row []string
 		for _, col := range l.Columns {
 			if !col.Wide || c.Output == "wide" {
-				row = append(row, col.Text(v))
+				row = append(row, printable.Line(col.Text(v))) // before fit measures it
 			}
 		}
 		rows = append(rows, row)

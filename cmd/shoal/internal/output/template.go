@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -44,7 +45,9 @@ func (l *Listing[T]) template(c *cli.Env, cmd *cobra.Command, vs []T) error {
 		return strings.Split(b.String(), "\t"), nil
 	}
 	var rows [][]string
+	cell := func(text string) string { return text }
 	if table {
+		cell = printable.Line // a tab would begin another column
 		m := Row{"Labels": "LABELS"}
 		for f := range l.Fields {
 			m[f] = strings.ToUpper(f)
@@ -61,20 +64,20 @@ func (l *Listing[T]) template(c *cli.Env, cmd *cobra.Command, vs []T) error {
 	for _, v := range vs {
 		m := Row{}
 		for f, text := range l.Fields {
-			m[f] = text(v)
+			m[f] = cell(text(v))
 		}
 		for _, col := range l.Columns {
-			m[field(col.Head)] = col.Text(v)
+			m[field(col.Head)] = cell(col.Text(v))
 		}
 		if l.Labels != nil {
-			m["Labels"], m[labelsOf] = Labels(l.Labels(v)), l.Labels(v)
+			m["Labels"], m[labelsOf] = cell(Labels(l.Labels(v))), l.Labels(v)
 		}
 		row, err := line(m)
 		if err != nil {
 			return err
 		}
 		if rows = append(rows, row); !table {
-			fmt.Fprintln(c.Out, strings.Join(row, "\t"))
+			fmt.Fprintln(c.Data(), strings.Join(row, "\t"))
 		}
 	}
 	if table {

@@ -162,7 +162,7 @@ func printRoutes(c *cli.Env, r traefik.Result, vars *traefik.Variables) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.Out.Write(text); err != nil {
+	if _, err := c.Data().Write(text); err != nil {
 		return err
 	}
 	for _, note := range r.Notes {

@@ -85,7 +85,7 @@ those with issuer=cluster. This CA has nothing to do with that of the nodes ('sh
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprint(c.Out, resp.Certificate)
+			_, err = fmt.Fprint(c.Data(), resp.Certificate)
 			return err
 		},
 	}

@@ -101,16 +101,16 @@ func blobInspect(c *cli.Env, k spec.BlobKind) *cobra.Command {
 			}
 			if pretty {
 				for _, b := range bs {
-					fmt.Fprintf(c.Out, "ID:\t\t\t%s\nName:\t\t\t%s\n", b.Id, b.Name)
+					fmt.Fprintf(cli.Paragraphs(c.Out), "ID:\t\t\t%s\nName:\t\t\t%s\n", b.Id, b.Name)
 					if len(b.Labels) > 0 {
 						fmt.Fprintln(c.Out, "Labels:")
 					}
 					for _, l := range slices.Sorted(maps.Keys(b.Labels)) {
 						fmt.Fprintf(c.Out, " - %s=%s\n", l, b.Labels[l])
 					}
-					fmt.Fprintf(c.Out, "Created at:\t\t%s\nUpdated at:\t\t%s\n", output.CreatedAt(b.CreatedMs), output.CreatedAt(b.UpdatedMs))
+					fmt.Fprintf(cli.Paragraphs(c.Out), "Created at:\t\t%s\nUpdated at:\t\t%s\n", output.CreatedAt(b.CreatedMs), output.CreatedAt(b.UpdatedMs))
 					if k == spec.KindConfig {
-						fmt.Fprintf(c.Out, "Data:\n%s\n", b.Data)
+						fmt.Fprintf(cli.Paragraphs(c.Out), "Data:\n%s\n", b.Data)
 					}
 				}
 				return nil

@@ -2,6 +2,7 @@ package serviceflags
 
 import (
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,6 +25,9 @@ func warnOfAbsent(remove func(*draft, []string) error) func(*draft, []string) er
 			return err
 		}
 		for _, item := range absent {
+			if d.flag == "env-rm" {
+				item, _, _ = strings.Cut(item, "=") // the rest is a variable's value
+			}
 			fmt.Fprintf(d.flags.cmd.ErrOrStderr(), "warning: --%s %s removes nothing, because service %s has no such entry\n",
 				d.flag, item, d.Spec.GetName())
 		}

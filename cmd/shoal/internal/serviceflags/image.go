@@ -13,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -157,7 +158,7 @@ func looksLikeProgram(noun, image string, command []string) string {
 	}
 	for _, d := range []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"} {
 		if fi, err := os.Stat(d + "/" + image); err == nil && fi.Mode()&0o111 != 0 {
-			return fmt.Sprintf("; to run the program %s/%s of the node, write: shoal %s [flags] -- %s", d, image, noun, strings.Join(append([]string{image}, command...), " "))
+			return fmt.Sprintf("; to run the program %s/%s of the node, write: shoal %s [flags] -- %s", d, image, noun, shellcmd.Join(append([]string{image}, command...)...))
 		}
 	}
 	return ""

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
 	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 )
 
 // New returns the command 'snapshot'.
@@ -28,6 +29,9 @@ func New(c *cli.Env) *cobra.Command {
 }
 
 func readSnapshot(c *cli.Env, path string) ([]byte, error) {
+	if path == "-" && c.InIsTerminal() {
+		return nil, cli.ErrArchiveAtTerminal
+	}
 	if path == "-" {
 		return io.ReadAll(c.In)
 	}
@@ -48,7 +52,7 @@ It doesn't include volumes.`,
 		Example: "  shoal snapshot save cluster.snap\n  shoal snapshot save - | gpg -e -r ops > cluster.snap.gpg",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := args[0]
-			if path == "-" && c.Terminal() {
+			if path == "-" && c.OutIsTerminal() {
 				return errors.New("refusing to write a snapshot to a terminal: use a file or a pipe")
 			}
 			if _, err := os.Lstat(path); err == nil && path != "-" && !force {
@@ -62,7 +66,7 @@ It doesn't include volumes.`,
 				return err
 			}
 			if path == "-" {
-				_, err := c.Out.Write(resp.Snapshot)
+				_, err := cli.Raw(c.Out).Write(resp.Snapshot)
 				return err
 			}
 			info, _, err := control.ReadSnapshot(resp.Snapshot)
@@ -72,7 +76,7 @@ It doesn't include volumes.`,
 			if err := durable.WriteFile(path, resp.Snapshot); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.Out, "Saved cluster %s to %s (Raft log index %d, %d bytes).\nThe file contains the cluster's keys: anybody who can read it can control the cluster.\n", info.Cluster, path, info.Index, len(resp.Snapshot))
+			fmt.Fprintf(cli.Paragraphs(c.Out), "Saved cluster %s to %s (Raft log index %d, %d bytes).\nThe file contains the cluster's keys: anybody who can read it can control the cluster.\n", info.Cluster, path, info.Index, len(resp.Snapshot))
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "overwrite the file if it exists")
@@ -132,8 +136,8 @@ manager. Otherwise run 'shoal join --rejoin' on them, which keeps their tasks.`,
 				return err
 			}
 			clustercmd.PrintRecovered(c, resp)
-			fmt.Fprintf(c.Out, "If no earlier manager had this address, run this on the other nodes:\n\n    shoal join --rejoin %s\n",
-				api.OuterAddr(resp.GetNode()))
+			fmt.Fprintf(cli.Paragraphs(c.Out), "If no earlier manager had this address, run this on the other nodes:\n\n    shoal join --rejoin %s\n",
+				shellcmd.Quote(api.OuterAddr(resp.GetNode())))
 			if k := resp.UnlockKey; k != "" {
 				fmt.Fprintf(c.Out, "\nThe managers' state on disk is encrypted with the same unlock key as before: 'shoal unlock-key' shows it.\n")
 			}

@@ -219,7 +219,7 @@ func stackConfig(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = c.Out.Write(b)
+			_, err = c.Data().Write(b)
 			return err
 		}}
 	cmd.Flags().StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable)")

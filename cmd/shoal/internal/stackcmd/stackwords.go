@@ -72,6 +72,8 @@ type stackWriter struct {
 	stack string
 }
 
+func (w stackWriter) Unwrap() io.Writer { return w.Writer }
+
 func (w stackWriter) Write(b []byte) (int, error) {
 	_, err := io.WriteString(w.Writer, inStackWords(w.stack, string(b)))
 	return len(b), err

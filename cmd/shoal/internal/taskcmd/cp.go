@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -14,7 +13,6 @@ import (
 	"github.com/moby/go-archive"
 	"github.com/moby/go-archive/compression"
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
@@ -94,7 +92,7 @@ func (k copying) stream(ctx context.Context, c *cli.Env, ref string, start *shoa
 
 // out copies out of a task.
 func (k copying) out(ctx context.Context, c *cli.Env, ref, src, dst string) error {
-	if f, ok := c.Out.(*os.File); dst == "-" && ok && term.IsTerminal(int(f.Fd())) {
+	if dst == "-" && c.OutIsTerminal() {
 		return errors.New("refusing to write an archive to a terminal: send it to a file or a pipe")
 	}
 	var at archive.CopyInfo
@@ -128,7 +126,7 @@ func (k copying) out(ctx context.Context, c *cli.Env, ref, src, dst string) erro
 		return msg.GetData(), err
 	}}}
 	if dst == "-" {
-		_, err := io.Copy(c.Out, content)
+		_, err := io.Copy(cli.Raw(c.Out), content)
 		return err
 	}
 	path := "/" + strings.TrimLeft(found.GetPath(), "/") // Windows would take //NAME for a server
@@ -150,6 +148,9 @@ func (k copying) out(ctx context.Context, c *cli.Env, ref, src, dst string) erro
 
 // in copies into a task.
 func (k copying) in(ctx context.Context, c *cli.Env, src, ref, dst string) error {
+	if src == "-" && c.InIsTerminal() {
+		return cli.ErrArchiveAtTerminal
+	}
 	start := &shoalv1.CopyRequest_Start{Path: dst, In: true, Owners: k.archive}
 	var content io.ReadCloser
 	var err error

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 )
 
 func execCmd(c *cli.Env) *cobra.Command {
@@ -59,7 +60,11 @@ replica, such as web.1. With -d the command runs in the background until it or t
 				if start.Detach {
 					return fmt.Errorf("%w: it is unknown whether the command was started", lost)
 				}
-				return fmt.Errorf("%w, and the command was killed: run it again when the agent is back: shoal %s", lost, quoted(os.Args[1:]))
+				again := ": shoal " + shellcmd.Join(os.Args[1:]...)
+				if cmd.Flags().Changed("env") {
+					again = "" // the line has the values of variables
+				}
+				return fmt.Errorf("%w, and the command was killed: run it again when the agent is back%s", lost, again)
 			}
 			return err
 		},

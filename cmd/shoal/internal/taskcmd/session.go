@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
@@ -119,7 +119,7 @@ func exec(ctx context.Context, c *cli.Env, node string, start *shoalv1.ExecReque
 		return err
 	}
 	defer end()
-	return s.once(c.Out, c.Err)
+	return s.once(cli.Raw(c.Out), cli.Raw(c.Err))
 }
 
 // openSession prepares the terminal and begins to read input and signals; end undoes it.
@@ -302,12 +302,12 @@ func attend(ctx context.Context, c *cli.Env, t *shoalv1.Task, stdin, proxy bool)
 
 // attended follows a task's program to its end, over the ends of agents.
 func (s *session) attended(t *shoalv1.Task) error {
-	err := s.once(s.c.Out, s.c.Err)
+	err := s.once(cli.Raw(s.c.Out), cli.Raw(s.c.Err))
 	var lost *lostError
 	if errors.As(err, &lost) {
 		if t.Spec.Tty {
 			// What it wrote meanwhile is lost to the screen.
-			err = s.again(t, s.c.Out, s.c.Err)
+			err = s.again(t, cli.Raw(s.c.Out), cli.Raw(s.c.Err))
 		} else {
 			err = s.rest(t)
 		}
@@ -345,7 +345,7 @@ func (s *session) again(t *shoalv1.Task, out, errs io.Writer) error {
 			since, said = time.Now(), out == io.Discard
 		}
 		if time.Since(since) > 3*time.Second && !said {
-			fmt.Fprintf(s.c.Err, "shoal: task %s: %s: waiting\r\n", t.Name, client.DescribeUnreachable(err))
+			fmt.Fprintf(cli.Raw(s.c.Err), "shoal: task %s: %s: waiting\r\n", t.Name, printable.Line(client.DescribeUnreachable(err)))
 			said = true
 		}
 		sleep.For(s.ctx, 200*time.Millisecond)
@@ -448,16 +448,4 @@ func outcome(t *shoalv1.Task, st *shoalv1.TaskStatus) error {
 		return &cli.ExitError{Code: 125, Err: fmt.Errorf("task %s %s: %s", t.Name, st.State, st.Message)}
 	}
 	return exitStatus(int(st.ExitCode))
-}
-
-// quoted is a command as a shell takes it.
-func quoted(words []string) string {
-	out := make([]string, len(words))
-	for i, w := range words {
-		out[i] = w
-		if w == "" || strings.ContainsAny(w, " \t\n'\"\\$`|&;<>()*?[]{}~#!") {
-			out[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(out, " ")
 }

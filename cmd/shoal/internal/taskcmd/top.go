@@ -2,7 +2,6 @@ package taskcmd
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +29,9 @@ include the column PID. PIDs are those of the node.`,
 			if len(resp.Lines) < 2 {
 				return fmt.Errorf("task %s has no running process", t.Name)
 			}
-			fmt.Fprintln(c.Out, strings.Join(resp.Lines, "\n"))
+			for _, line := range resp.Lines {
+				fmt.Fprintln(c.Out, line)
+			}
 			return nil
 		}}
 	cmd.Flags().SetInterspersed(false) // what follows the task is ps's

@@ -54,7 +54,7 @@ with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`
 			s := ui.New(ui.Config{Client: typed.Of[public.Client](c.API())})
 			defer s.Close()
 			link := fmt.Sprintf("http://%s/#code=%s", ln.Addr(), s.Code())
-			fmt.Fprintf(c.Out, "The web UI is at this address until you press Ctrl+C. The link works once:\n\n    %s\n\n", link)
+			fmt.Fprintf(cli.Paragraphs(c.Out), "The web UI is at this address until you press Ctrl+C. The link works once:\n\n    %s\n\n", link)
 			if !noBrowser {
 				openBrowser(cmd.Context(), link)
 			}

@@ -100,7 +100,7 @@ func (s *settings) printCredential(c *cli.Env, login *shoalv1.Login) error {
 		return nil
 	}
 	u, key := login.User, keys[len(keys)-1]
-	fmt.Fprintf(c.Out, "User %s has the role %s. Keep this credential secret, and set $SHOAL_CONTEXT to it:\n\n%s\n\n"+
+	fmt.Fprintf(cli.Paragraphs(c.Out), "User %s has the role %s. Keep this credential secret, and set $SHOAL_CONTEXT to it:\n\n%s\n\n"+
 		"It works until %s, or until %s.\n",
 		u.Name, u.Role, s.key.Credential(login), time.UnixMilli(key.EndMs).Format("2006-01-02 15:04 MST"),
 		advice.EndCredential.For(key.GetId(), u.GetName()))
@@ -112,7 +112,7 @@ func (s *settings) printInvitation(c *cli.Env, u *shoalv1.User, invitation strin
 		fmt.Fprintln(c.Out, invitation)
 		return
 	}
-	fmt.Fprintf(c.Out, "User %s has the role %s. Its invitation works once, until %s:\n\n    shoal context add NAME %s\n\n",
+	fmt.Fprintf(cli.Paragraphs(c.Out), "User %s has the role %s. Its invitation works once, until %s:\n\n    shoal context add NAME %s\n\n",
 		u.Name, u.Role, time.UnixMilli(u.InvitationEndMs).Format("2006-01-02 15:04 MST"), invitation)
 }
 

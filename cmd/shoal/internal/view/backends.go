@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
 // ModeBackends is what lists show as the mode of a service whose backends are outside of the cluster.
@@ -20,7 +21,8 @@ func Backends(to io.Writer, services []*shoalv1.Service) error {
 	head := "SERVICE\tBACKEND\tADDRESS\tSTATE\tMESSAGE\n"
 	for _, s := range services {
 		for _, b := range client.Backends(s) {
-			fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", head, s.GetSpec().GetName(), b.Backend, cmp.Or(b.Addr, "-"), b.State, cmp.Or(b.Message, "-"))
+			fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", head, s.GetSpec().GetName(), printable.Line(b.Backend), cmp.Or(b.Addr, "-"), b.State,
+				printable.Line(cmp.Or(b.Message, "-")))
 			head = ""
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/docker"
@@ -171,7 +172,8 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 		p.head("Ports")
 	}
 	for _, port := range v.Ports {
-		fmt.Fprintf(w, " PublishedPort = %d\n  Protocol = %s\n  TargetPort = %d\n  PublishMode = %s\n", port.Published, port.Protocol, port.Target, port.Mode)
+		fmt.Fprintf(cli.Paragraphs(w), " PublishedPort = %d\n  Protocol = %s\n  TargetPort = %d\n  PublishMode = %s\n",
+			port.Published, port.Protocol, port.Target, port.Mode)
 		if port.Floating != "" {
 			fmt.Fprintf(w, "  Address = %s\n", port.Floating)
 		}

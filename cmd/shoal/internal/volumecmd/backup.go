@@ -61,6 +61,8 @@ func volumeImport(c *cli.Env) *cobra.Command {
 				}
 				defer f.Close()
 				in = f
+			} else if c.InIsTerminal() {
+				return cli.UsageError(cmd, cli.ErrArchiveAtTerminal)
 			}
 			id, err := backupNode(cmd.Context(), c, args[0], node, true)
 			if err != nil {

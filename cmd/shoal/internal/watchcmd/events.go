@@ -90,7 +90,7 @@ func eventsCmd(c *cli.Env) *cobra.Command {
 					if err := t.Execute(&b, output.Row{"Time": time.UnixMilli(e.AtMs).UTC(), "Type": e.Type, "Action": e.Action, "ID": e.Id, "Name": e.Name, "Attributes": e.Attributes}); err != nil {
 						return cli.UsageError(cmd, fmt.Errorf("--format %q: %w", format, err))
 					}
-					_, err := fmt.Fprintln(c.Out, b.String())
+					_, err := fmt.Fprintln(c.Data(), b.String())
 					return err
 				}
 				if c.Output == "json" {

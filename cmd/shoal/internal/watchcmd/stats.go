@@ -96,7 +96,7 @@ disk traffic. If a node has no control groups, CPU, memory and processes are "-"
 			}
 			var before map[string]statsRow
 			var at time.Time
-			tty := c.Terminal()
+			tty := c.OutIsTerminal()
 			for {
 				rows, err := stats(cmd.Context(), c, args)
 				if cmd.Context().Err() != nil {
@@ -137,7 +137,7 @@ disk traffic. If a node has no control groups, CPU, memory and processes are "-"
 					}
 				} else {
 					if tty && !noStream {
-						fmt.Fprint(c.Out, "\033[H\033[J") // cursor home, erase below
+						fmt.Fprint(cli.Raw(c.Out), "\033[H\033[J") // cursor home, erase below
 					}
 					wide := c.Output == "wide"
 					table := [][]string{statsHead}

@@ -14,6 +14,7 @@ import (
 	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/typed"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/trace"
 )
@@ -127,7 +128,7 @@ func printTrace(c *cli.Env, r *trace.Result, live bool) error {
 		}
 	}
 	if len(r.Unseen) > 0 {
-		fmt.Fprintln(c.Out, "\nnote: "+strings.Join(r.Unseen, "\nnote: "))
+		fmt.Fprintln(cli.Paragraphs(c.Out), "\nnote: "+strings.Join(printable.Lines(r.Unseen), "\nnote: "))
 	}
 	if n := len(r.Paths) - len(paths); n > 0 {
 		fmt.Fprintf(c.Out, "\n-o wide shows the paths to the other replicas (%d), too.\n", n)
@@ -161,7 +162,7 @@ func printPath(c *cli.Env, p trace.Path, wide bool) error {
 			}
 		}
 		last = s
-		fmt.Fprintln(w, strings.Join([]string{node, where, s.At, text}, "\t"))
+		fmt.Fprintln(w, strings.Join(printable.Lines([]string{node, where, s.At, text}), "\t"))
 	}
 	if err := w.Flush(); err != nil {
 		return err

@@ -55,7 +55,7 @@ Their sockets would give a task control of the cluster or the node.`,
 				return cli.UsageError(cmd, fmt.Errorf("--log-level %q: use debug, info, warn or error", logLevel))
 			}
 			opt := &slog.HandlerOptions{Level: level}
-			out := quiet.NewWriter(c.Err, func(lines int) {
+			out := quiet.NewWriter(cli.Raw(c.Err), func(lines int) {
 				cfg.Log.Warn("log lines were lost, because the log's file or reader stalled", "lines", lines)
 			})
 			defer out.Close()

@@ -40,7 +40,7 @@ containers to a network by CNI. Save it in the runtime's configuration directory
 			if err != nil {
 				return err
 			}
-			_, err = c.Out.Write(b)
+			_, err = c.Data().Write(b)
 			return err
 		}}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/agentcmd"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/lab"
 )
 
@@ -61,7 +62,7 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 				if *name != "" {
 					flag = " --name " + *name
 				}
-				fmt.Fprintf(c.Out, "%d nodes are up. Try:\n\n    %s lab exec%s node1 -- shoal node ls\n", len(l.Nodes()), program(), flag)
+				fmt.Fprintf(cli.Paragraphs(c.Out), "%d nodes are up. Try:\n\n    %s lab exec%s node1 -- shoal node ls\n", len(l.Nodes()), program(), flag)
 				if !o.NoInit {
 					fmt.Fprintf(c.Out, "    %s    # the web UI, for this machine's browser\n", pageCommand(l.Nodes()[0]))
 				}
@@ -93,7 +94,9 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 }
 
 // pageCommand returns the command that serves a lab node's page outside of the node's namespace.
-func pageCommand(n lab.Node) string { return program() + " --socket " + n.Socket + " ui" }
+func pageCommand(n lab.Node) string {
+	return program() + " --socket " + shellcmd.Quote(n.Socket) + " ui"
+}
 
 // program is how this binary was called, for commands to copy.
 func program() string {
@@ -153,7 +156,7 @@ uses that node's agent. Standard input, output and the exit status are passed th
 					fmt.Fprintf(c.Err, "shoal: only programs on %s can open this link; for this machine's browser, run '%s'\n", n.Name, pageCommand(n))
 				}
 			}
-			code, err := l.Exec(cmd.Context(), args[0], args[1:], c.In, c.Out, c.Err)
+			code, err := l.Exec(cmd.Context(), args[0], args[1:], c.In, cli.Raw(c.Out), cli.Raw(c.Err))
 			if err != nil {
 				return &cli.ExitError{Code: code, Err: err}
 			}
@@ -249,7 +252,7 @@ func labLoad(c *cli.Env, name *string) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("%s: %w", n.Name, err)
 				}
-				fmt.Fprintf(c.Out, "%s: %s\n", n.Name, strings.TrimSpace(out))
+				fmt.Fprintf(cli.Paragraphs(c.Out), "%s: %s\n", n.Name, strings.TrimSpace(out))
 			}
 			return nil
 		}}

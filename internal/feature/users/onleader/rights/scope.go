@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
@@ -56,7 +57,7 @@ func (s *Scope) needs(kind, value, what string, args ...any) error {
 		return nil
 	}
 	return access.Refusal("user %s may not %s: an admin can allow it with %s",
-		s.user.Name, fmt.Sprintf(what, args...), advice.AddGrant.For(spec.Grant{Kind: kind, Value: value}.String(), s.user.Name))
+		s.user.Name, printable.Line(fmt.Sprintf(what, args...)), advice.AddGrant.For(spec.Grant{Kind: kind, Value: value}.String(), s.user.Name))
 }
 
 func (s *Scope) owns(labels map[string]string) bool { return s.user.Deploys(spec.StackOf(labels)) }

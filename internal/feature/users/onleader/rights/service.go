@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/spec"
@@ -97,7 +98,7 @@ func all(errs []error) error {
 	if len(texts) == 0 {
 		return nil
 	}
-	return access.Refusal("%s", strings.Join(texts, "\n"))
+	return access.Refusal("%s", strings.Join(printable.Lines(texts), "\n"))
 }
 
 // firstFreePort is the lowest port at which a node's own servers aren't expected.
