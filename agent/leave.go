@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/runtime"
@@ -31,7 +32,7 @@ func (a *localAPI) Leave(ctx context.Context, req *shoalv1.LeaveRequest) (*shoal
 
 // leaving says what a leave may do.
 type leaving struct {
-	force   bool // go without the managers, or as the last of them
+	force   bool // go without the managers, as the last of them, or with what services need
 	deletes bool // remove the node's own containers
 	unasked bool // nobody has agreed to that, so their files are saved
 }
@@ -140,6 +141,11 @@ func (m *member) depart(ctx context.Context, force bool) error {
 		}
 		return nil
 	}
+	if !force {
+		if err := m.refuseForServices(listing); err != nil {
+			return err
+		}
+	}
 	stay := m.addresses.Yield(ctx) // while the other nodes still listen to this one
 	ctx, cancel = context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -148,6 +154,21 @@ func (m *member) depart(ctx context.Context, force bool) error {
 		stay()
 	}
 	return err
+}
+
+// refuseForServices returns the error of a leave that would take a service down, or its data away. The leader of an
+// older version names none.
+func (m *member) refuseForServices(ctx context.Context) error {
+	self := m.self.Get()
+	resp, err := m.client.SyncVolumes(ctx, &shoalv1.SyncVolumesRequest{Node: self.NodeID, Needs: true, Leaving: true})
+	if err != nil {
+		return apierr.Precondition("can't ask the managers what services have here: %w: run 'shoal leave --force' to leave anyway", err)
+	}
+	if len(resp.GetAtStake()) == 0 {
+		return nil
+	}
+	return apierr.Precondition("this node has %s: first run %s on a manager, or leave anyway with 'shoal leave --force'",
+		spec.Few(resp.GetAtStake()), advice.DrainNode.For(self.Name))
 }
 
 // removeTasks ends all that the runtime has, except the tasks with some IDs.

@@ -544,6 +544,11 @@ func (c *Client) ConvergeRun(ctx context.Context, s *shoalv1.Service, show func(
 	return c.plain().ConvergeRun(ctx, s, show)
 }
 
+// CopyImage sends a whole image from one node to another, by their IDs, as 'image save' and 'image load' do.
+func (c *Client) CopyImage(ctx context.Context, from, image, node string) error {
+	return c.plain().CopyImage(ctx, from, image, node)
+}
+
 // CreateAddress creates a floating address, with retries like CreateService.
 func (c *Client) CreateAddress(ctx context.Context, a *shoalv1.Address) (*shoalv1.Address, error) {
 	return c.plain().CreateAddress(ctx, a)

@@ -283,6 +283,7 @@ configs: {site: {file: ./pw}}
 	docker("demoted", "node", "demote", "node2")
 	refused("last working manager", "node", "demote", "node1")
 	refused("--force", "node", "rm", "node2")
+	docker("node2", "node", "update", "--availability", "drain", "node2")
 	if out, err := in(1, "", "swarm", "leave"); err != nil || !strings.Contains(out, "left the swarm") {
 		t.Errorf("swarm leave: %v: %s", err, out)
 	}

@@ -14,7 +14,7 @@ import (
 
 // This file tells users why a drained node can't be switched off yet.
 
-// Queued are the tasks of a service that a drain isn't done with.
+// Queued are the tasks and idle volumes of a service that a drain isn't done with.
 type Queued struct {
 	Service  string // name; empty: tasks of no service
 	Replicas int
@@ -53,6 +53,12 @@ func (q Data) Queued(ref string, now int64) (out []Queued) {
 		if st := left.stepOf(v, t); st.rank > 0 {
 			counts[v]++
 			steps[v] = higher(steps[v], st)
+		}
+	}
+	for _, d := range p.s.volumes.idleOn(n) {
+		if o := p.idleOutcome(d, n); o.Outcome != spec.DrainLeaves {
+			counts[d.v]++
+			steps[d.v] = higher(steps[d.v], rankedStep(o.Outcome == spec.DrainStays, o.Message))
 		}
 	}
 	for v, st := range steps {

@@ -6,6 +6,7 @@ var migrations = []func(*State){
 	isolateMesh,
 	dropImpliedOrders,
 	migrateVolumes,
+	keepIdleVolumes,
 	keepGuests,
 	markOpenRoutes,
 	waiveLostTasks,

@@ -264,6 +264,9 @@ func (s *State) updateNode(c *UpdateNode) Result {
 			return Result{Err: err}
 		}
 	}
+	if c.Availability != nil {
+		s.volumes.setStays(n.ID, false)
+	}
 	s.renameNode(n, next.Name)
 	s.setNode(n, next)
 	out := n.Node

@@ -274,8 +274,8 @@ func TestDrainNamesTheVolumesThatStay(t *testing.T) {
 	if err != nil || len(drained) != 4 {
 		t.Fatalf("%+v, %v", drained, err)
 	}
-	for i, want := range []string{"moves to n1 with volume data-1", "'shoal volume move --from n2 data NODE'",
-		"volume data-2 of service ring stays on n2", "only n2 has the data of volume loose"} {
+	for i, want := range []string{"moves to n1 with volume data-1", "volume data of service db moves to n1",
+		"'shoal volume move --from n2 data-2 NODE'", "only n2 has the data of volume loose"} {
 		d.wantText(drained[i].Message, want)
 	}
 	if got := d.s.Data().Needed(n.id); !slices.Equal(got, []string{"data", "data-1", "data-2"}) {

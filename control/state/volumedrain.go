@@ -21,8 +21,8 @@ type Drained struct {
 	Message string
 }
 
-// DrainOf returns what the drain of a node does, or would do, to its replicas with volumes, oldest first, and then
-// the volumes that it leaves behind.
+// DrainOf returns what the drain of a node does, or would do, to its replicas with volumes, oldest first, then
+// to its idle volumes, and then the volumes that it leaves behind.
 func (s *State) DrainOf(ref string) ([]Drained, error) {
 	n, err := s.node(ref)
 	if err != nil {
@@ -56,6 +56,10 @@ func (s *State) DrainOf(ref string) ([]Drained, error) {
 		d.Message = fmt.Sprintf("replica %s.%d %s", v.Spec.Name, t.Slot, d.Message)
 		out = append(out, d)
 	}
+	for _, d := range s.volumes.idleOn(n) {
+		group, _ := s.volumes.moveGroup(n.ID, d.volume)
+		out, told = append(out, p.idleOutcome(d, n)), append(told, group...)
+	}
 	return append(out, s.volumes.leftBehind(n, told)...), nil
 }
 
@@ -78,7 +82,7 @@ func (p *planner) drainOutcome(v *service, t *task, n *node, volume string) (out
 	return spec.DrainMoves, fmt.Sprintf("moves to %s with %s", p.s.nodeName(m.To), volumesText(m.Volumes))
 }
 
-// leftBehind names the data that stays on a drained node because no replica runs on it. told are the volumes that the
+// leftBehind names the data that stays on a drained node because no task waits for it. told are the volumes that the
 // node's replicas account for.
 func (vs *volumes) leftBehind(n *node, told []string) (out []Drained) {
 	var others []string

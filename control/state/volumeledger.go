@@ -53,6 +53,8 @@ type volumeCopy struct {
 	Second bool `json:"second,omitempty" level:"22"`
 	// Imported is the index at which a user imported it, while it can take over from another copy.
 	Imported uint64 `json:"imported,omitempty" level:"22"`
+	// Stays is set if its node was drained before the upgrade to 1.2, and nobody has repeated that drain.
+	Stays bool `json:"stays,omitempty" level:"30"`
 }
 
 func newLedger() ledger {

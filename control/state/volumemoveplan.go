@@ -43,6 +43,10 @@ func (p *planner) moveVolumes() bool {
 				return true
 			}
 		}
+		if m := p.nextIdleMove(n); m != nil {
+			p.op(ScheduleOp{Kind: OpMove, Move: m})
+			return true
+		}
 	}
 	return false
 }
@@ -103,14 +107,23 @@ func (p *planner) mayRetry(m *spec.VolumeMove) bool {
 // leave: no node fits, or the move is one that has failed before.
 func (p *planner) drainMove(t *task, from *node) (m *spec.VolumeMove, stuck string) {
 	v := p.s.services[t.Service]
+	return p.moveOff(replica{v, t.Slot}, p.s.volumes.anchor(v, t.Slot, from), from)
+}
+
+// moveOff is drainMove for one volume of a slot.
+func (p *planner) moveOff(r replica, volume string, from *node) (m *spec.VolumeMove, stuck string) {
 	m = &spec.VolumeMove{From: from.ID, Drain: true}
 	var writers []replica
-	m.Volumes, writers = p.s.volumes.moveGroup(from.ID, p.s.volumes.anchor(v, t.Slot, from))
+	m.Volumes, writers = p.s.volumes.moveGroup(from.ID, volume)
 	if why := p.sourceObstacle(m); why != "" {
 		return nil, why
 	}
 	plans, failed := p.plansOf(m, writers), p.s.volumes.failedDrains(m.Volumes[0], from)
-	sv := p.known(v)
+	rests := r.rests()
+	if rests {
+		plans = append(plans, p.restingPlans(writers)...)
+	}
+	sv := p.known(r.v)
 	p.countMoving(sv)
 	var reasons []string
 	for _, again := range []bool{false, true} {
@@ -121,6 +134,9 @@ func (p *planner) drainMove(t *task, from *node) (m *spec.VolumeMove, stuck stri
 				return false
 			}
 			why := p.targetObstacle(m, plans, n)
+			if why == "" && rests {
+				why = p.s.volumes.memberObstacle(r.v, n)
+			}
 			if why != "" && len(reasons) < maxReasons {
 				reasons = append(reasons, why)
 			}
@@ -314,6 +330,12 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 	to, from := p.s.nodes[m.To], p.s.nodes[m.From]
 	_, writers := p.s.volumes.moveGroup(m.To, m.Volumes...)
 	writers = slices.DeleteFunc(writers, func(r replica) bool { return !r.active() || r.runsOn(m.To) })
+	if p.s.level >= levels.V1_2 { // a task that has failed for good before the move gets no successor on the target
+		writers = slices.DeleteFunc(writers, func(r replica) bool {
+			_, failures := r.failuresOn(m)
+			return r.rests() && failures == 0
+		})
+	}
 	if len(writers) == 0 && to != nil && to.Status == spec.NodeReady {
 		if from == nil {
 			return spec.MoveDone, ""

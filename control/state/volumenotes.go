@@ -26,6 +26,21 @@ type VolumeCopy struct {
 	Lost           bool     // its node no longer has its data
 	Home           bool     // replicas return to it, also those of a service that is created again
 	Away           string   // why its node can't be reached, like "is down"; empty: it can
+	Writing        []string // names of the tasks that may write to it now; only if it is mounted
+}
+
+// writing returns VolumeCopy.Writing. A task on a node that is down may run on.
+func (vs *volumes) writing(name string, c *volumeCopy) (tasks []string) {
+	if !c.Mounted {
+		return nil
+	}
+	for _, t := range vs.holders(c.Node, name) {
+		mayRun := !t.Status.State.Ended() || t.Status.State == spec.TaskLost
+		if mayRun && vs.writes(t, name) {
+			tasks = append(tasks, t.Name)
+		}
+	}
+	return tasks
 }
 
 func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
@@ -40,7 +55,7 @@ func (vs *volumes) copiesOf(names []string) (out []VolumeCopy) {
 				away = unavailable(n)
 			}
 			out = append(out, VolumeCopy{name, c.Node, vs.copyNode(c), c.Empty, c.Mounted, vs.writers(vol, c.Node), c.Stack,
-				c.Lost, vol.isHome(c.Node), away})
+				c.Lost, vol.isHome(c.Node), away, vs.writing(name, c)})
 		}
 	}
 	slices.SortFunc(out, func(a, b VolumeCopy) int {

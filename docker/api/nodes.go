@@ -12,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -142,7 +143,11 @@ func (s *Server) nodeUpdate(w http.ResponseWriter, r *http.Request) error {
 	}
 	// A request that changes nothing repeats a drain.
 	if in.Availability == swarm.NodeAvailabilityDrain && (req.Availability != nil || !changes) {
-		if err := s.c.AwaitTurns(r.Context(), n.GetId(), func(string) {}); err != nil {
+		err := s.c.AwaitTurns(r.Context(), n.GetId(), func(string) {})
+		if err == nil {
+			err = imagecheck.Rescue(r.Context(), s.c, n.GetId(), func(string) {})
+		}
+		if err != nil {
 			return status(http.StatusConflict, "node %s gets no new tasks, and its drain goes on, but don't switch it off yet: %s",
 				n.GetName(), client.Message(err))
 		}

@@ -152,6 +152,7 @@ func (a *Server) VolumeExport(ctx context.Context, req *shoalv1.VolumeExportRequ
 		Warn: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Warning: text}) },
 		Log:  a.cfg.Log,
 	}
+	export.Others = func(ctx context.Context) ([]string, error) { return a.otherWriters(ctx, export.Volume) }
 	if a.cfg.Tasks != nil {
 		if err := a.adopted(ctx); err != nil {
 			return err
@@ -211,7 +212,7 @@ func (a *Server) VolumeImport(ctx context.Context, stream rpc.ClientStream[shoal
 	}
 	defer a.cfg.Mover.Tell(ctx)
 	defer a.idleVolume(ctx, s, name)
-	if err := s.Replace(ctx, name, in, a.volumeBlockers(name, true)); err != nil {
+	if err := s.Replace(ctx, name, in, a.importBlockers(s, name)); err != nil {
 		return nil, imageError(prose.Sendable(fmt.Errorf("import volume %s: %w", name, err)))
 	}
 	a.cfg.Mover.Imported(name)

@@ -17630,6 +17630,7 @@ type VolumeCopy struct {
 	Home          bool                   `protobuf:"varint,10,opt,name=home,proto3" json:"home,omitempty"`                           // replicas return to it, also those of a service that is created again
 	Imported      bool                   `protobuf:"varint,11,opt,name=imported,proto3" json:"imported,omitempty"`                   // in a node's list only: a user has imported it since the last list
 	Away          string                 `protobuf:"bytes,12,opt,name=away,proto3" json:"away,omitempty"`                            // why its node can't be reached, like "is down"; empty: it can
+	Writing       []string               `protobuf:"bytes,14,rep,name=writing,proto3" json:"writing,omitempty"`                      // names of the tasks that may write to it now; only if it is mounted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17746,6 +17747,13 @@ func (x *VolumeCopy) GetAway() string {
 		return x.Away
 	}
 	return ""
+}
+
+func (x *VolumeCopy) GetWriting() []string {
+	if x != nil {
+		return x.Writing
+	}
+	return nil
 }
 
 // VolumeMove takes volumes, and the replicas that write to them, to another node (spec.VolumeMove).
@@ -18274,9 +18282,10 @@ type SyncVolumesRequest struct {
 	Listed        bool                       `protobuf:"varint,3,opt,name=listed,proto3" json:"listed,omitempty"`  // volumes has all named volumes of the node
 	Volumes       []*VolumeCopy              `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // name, empty, mounted and created_ms
 	Steps         []*SyncVolumesRequest_Step `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
-	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`    // answer when something has changed after index, or after half a second
-	Locate        []string                   `protobuf:"bytes,7,rep,name=locate,proto3" json:"locate,omitempty"` // names of volumes whose copies are asked for
-	Needs         bool                       `protobuf:"varint,8,opt,name=needs,proto3" json:"needs,omitempty"`  // ask which of the node's volumes services need
+	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`       // answer when something has changed after index, or after half a second
+	Locate        []string                   `protobuf:"bytes,7,rep,name=locate,proto3" json:"locate,omitempty"`    // names of volumes whose copies are asked for
+	Needs         bool                       `protobuf:"varint,8,opt,name=needs,proto3" json:"needs,omitempty"`     // ask which of the node's volumes services need
+	Leaving       bool                       `protobuf:"varint,9,opt,name=leaving,proto3" json:"leaving,omitempty"` // with needs: ask what services would lose with the node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18367,6 +18376,13 @@ func (x *SyncVolumesRequest) GetNeeds() bool {
 	return false
 }
 
+func (x *SyncVolumesRequest) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
+}
+
 type SyncVolumesResponse struct {
 	state         protoimpl.MessageState       `protogen:"open.v1"`
 	Index         uint64                       `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`     // Raft index of this answer
@@ -18375,8 +18391,9 @@ type SyncVolumesResponse struct {
 	Images        []*SyncVolumesResponse_Image `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
 	Guards        []*SyncVolumesResponse_Guard `protobuf:"bytes,5,rep,name=guards,proto3" json:"guards,omitempty"`
 	Located       []*VolumeCopy                `protobuf:"bytes,6,rep,name=located,proto3" json:"located,omitempty"`
-	Needed        []string                     `protobuf:"bytes,7,rep,name=needed,proto3" json:"needed,omitempty"`   // names
-	Fetches       []*SyncVolumesResponse_Image `protobuf:"bytes,8,rep,name=fetches,proto3" json:"fetches,omitempty"` // for tasks that have no node yet. Move is the task's ID, also in the step that answers
+	Needed        []string                     `protobuf:"bytes,7,rep,name=needed,proto3" json:"needed,omitempty"`                  // names
+	Fetches       []*SyncVolumesResponse_Image `protobuf:"bytes,8,rep,name=fetches,proto3" json:"fetches,omitempty"`                // for tasks that have no node yet. Move is the task's ID, also in the step that answers
+	AtStake       []string                     `protobuf:"bytes,9,rep,name=at_stake,json=atStake,proto3" json:"at_stake,omitempty"` // for leaving, like "the only running replica of service web"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18463,6 +18480,13 @@ func (x *SyncVolumesResponse) GetNeeded() []string {
 func (x *SyncVolumesResponse) GetFetches() []*SyncVolumesResponse_Image {
 	if x != nil {
 		return x.Fetches
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetAtStake() []string {
+	if x != nil {
+		return x.AtStake
 	}
 	return nil
 }
@@ -30832,7 +30856,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06worker\x18\x04 \x01(\tR\x06worker\x12#\n" +
 	"\rworker_digest\x18\x05 \x01(\tR\fworkerDigest\x12\x1b\n" +
 	"\tpulled_ms\x18\x06 \x01(\x03R\bpulledMs\x12\x1b\n" +
-	"\tloaded_ms\x18\a \x01(\x03R\bloadedMs\"\xae\x02\n" +
+	"\tloaded_ms\x18\a \x01(\x03R\bloadedMs\"\xc8\x02\n" +
 	"\n" +
 	"VolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -30848,7 +30872,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04home\x18\n" +
 	" \x01(\bR\x04home\x12\x1a\n" +
 	"\bimported\x18\v \x01(\bR\bimported\x12\x12\n" +
-	"\x04away\x18\f \x01(\tR\x04awayJ\x04\b\r\x10\x0e\"\x8c\x03\n" +
+	"\x04away\x18\f \x01(\tR\x04away\x12\x18\n" +
+	"\awriting\x18\x0e \x03(\tR\awritingJ\x04\b\r\x10\x0e\"\x8c\x03\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -30908,7 +30933,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06cancel\x18\x05 \x01(\bR\x06cancel\x12\x17\n" +
 	"\agive_up\x18\x06 \x01(\bR\x06giveUp\">\n" +
 	"\x12MoveVolumeResponse\x12(\n" +
-	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\x94\x03\n" +
+	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\xae\x03\n" +
 	"\x12SyncVolumesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
@@ -30917,14 +30942,15 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05steps\x18\x05 \x03(\v2!.shoal.v1.SyncVolumesRequest.StepR\x05steps\x12\x12\n" +
 	"\x04wait\x18\x06 \x01(\bR\x04wait\x12\x16\n" +
 	"\x06locate\x18\a \x03(\tR\x06locate\x12\x14\n" +
-	"\x05needs\x18\b \x01(\bR\x05needs\x1a\x90\x01\n" +
+	"\x05needs\x18\b \x01(\bR\x05needs\x12\x18\n" +
+	"\aleaving\x18\t \x01(\bR\aleaving\x1a\x90\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04move\x18\x01 \x01(\tR\x04move\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
 	"\fcopied_bytes\x18\x04 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
-	"totalBytes\"\x8d\x04\n" +
+	"totalBytes\"\xa8\x04\n" +
 	"\x13SyncVolumesResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x04R\achanged\x12*\n" +
@@ -30933,7 +30959,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06guards\x18\x05 \x03(\v2#.shoal.v1.SyncVolumesResponse.GuardR\x06guards\x12.\n" +
 	"\alocated\x18\x06 \x03(\v2\x14.shoal.v1.VolumeCopyR\alocated\x12\x16\n" +
 	"\x06needed\x18\a \x03(\tR\x06needed\x12=\n" +
-	"\afetches\x18\b \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\afetches\x1a/\n" +
+	"\afetches\x18\b \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\afetches\x12\x19\n" +
+	"\bat_stake\x18\t \x03(\tR\aatStake\x1a/\n" +
 	"\x05Guard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04idle\x18\x02 \x01(\bR\x04idle\x1ah\n" +

@@ -172,7 +172,10 @@ func (s *Nodes) RemoveNode(ctx context.Context, req *shoalv1.RemoveNodeRequest) 
 		if n, err = st.Node(req.Ref); err != nil {
 			return err
 		}
-		return s.lastManager(st, n.ID, "removed")
+		if err := s.lastManager(st, n.ID, "removed"); err != nil || req.GetForce() {
+			return err
+		}
+		return st.Data().CheckRemoval(n.ID)
 	})
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ func (c *Client) SpreadImage(ctx context.Context, self, image string, nodes []*s
 			defer func() { <-turns }()
 			err := c.sendImage(ctx, self, i, n, func(s string) { say(n.Name, s) })
 			if connect.CodeOf(err) == connect.CodeUnimplemented { // by an older leader, or node
-				err = c.sendArchive(ctx, self, i.Ref, n.Id)
+				err = c.CopyImage(ctx, self, i.Ref, n.Id)
 			}
 			if err != nil {
 				errs[at] = &SpreadError{n.Name, err}
@@ -92,11 +92,11 @@ func (c *Client) sendImage(ctx context.Context, self string, i *shoalv1.Image, n
 	return cmp.Or(stream.Err(), errors.New("the node ended the transfer without a reason: see its agent's log"))
 }
 
-// sendArchive sends a node the whole image, as 'image save' and 'image load' do.
-func (c *Client) sendArchive(ctx context.Context, self, image, node string) error {
+// CopyImage sends a whole image from one node to another, by their IDs, as 'image save' and 'image load' do.
+func (c *Client) CopyImage(ctx context.Context, from, image, node string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in, err := c.Node.ImageSave(rpc.OnNode(ctx, self), &shoalv1.ImageSaveRequest{Images: []string{image}})
+	in, err := c.Node.ImageSave(rpc.OnNode(ctx, from), &shoalv1.ImageSaveRequest{Images: []string{image}})
 	if err != nil {
 		return err
 	}

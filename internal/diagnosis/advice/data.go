@@ -28,6 +28,7 @@ var (
 var (
 	MoveLeftBehind = define("move-left-behind", "volume move --from %s %s NODE")
 	MoveMember     = define("move-member", "volume move %s %s")
+	DrainNode      = define("drain-node", "node update --availability drain %s")
 	EndDrain       = define("end-drain", "node update --availability active %s")
 	StopUsers      = define("stop-users", "svc scale %s")
 	RemoveNeeded   = define("remove-needed", "volume rm --force --node %s %s")

@@ -164,10 +164,13 @@ func leaveCmd(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave",
 		Short: "Leave the cluster, and remove its tasks and networks here",
-		Args:  cli.Exactly(0),
+		Long: `Leave takes this node out of its cluster. It fails while the node has a service's data, all of
+a service's running replicas, or a running job: drain the node first. The files of volumes stay
+on the disk.`,
+		Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			leave := func() error {
-				defer c.Progress("Leaving: draining and stopping this node's tasks")()
+				defer c.Progress("Leaving: stopping this node's tasks")()
 				_, err := c.Local().Leave(cmd.Context(), req)
 				return err
 			}
@@ -183,7 +186,7 @@ func leaveCmd(c *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "delete this node's own containers without asking, and leave even as the last manager, or if no manager responds")
+	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "delete this node's own containers without asking, and leave even without a drain, as the last manager, or if no manager responds")
 	return cmd
 }
 

@@ -2,6 +2,7 @@ package nodecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
+	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -26,8 +28,11 @@ func volumesBefore(ctx context.Context, c *cli.Env, ref string) (*shoalv1.ListVo
 // awaitDrain waits until a drained node can be switched off. before is what the managers said of its volumes earlier.
 func awaitDrain(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, before *shoalv1.ListVolumesResponse, quiet bool) error {
 	view := converge.NewMoveView(c, quiet)
-	err := view.End(c.API().AwaitEmpty(ctx, n.GetId(), before, view.Show, view.ShowLine))
-	if err != nil {
+	err := c.API().AwaitEmpty(ctx, n.GetId(), before, view.Show, view.ShowLine)
+	if ctx.Err() == nil { // also if something has to stay: the drain goes on without this command
+		err = errors.Join(err, imagecheck.Rescue(ctx, c.API(), n.GetId(), view.ShowLine))
+	}
+	if err := view.End(err); err != nil {
 		return cli.Pending("node %s gets no new tasks, and its drain goes on, but don't switch it off yet:\n%w", n.GetName(), err)
 	}
 	if err := awaitAddresses(ctx, c, n.GetName()); err != nil {

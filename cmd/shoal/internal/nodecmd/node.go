@@ -72,7 +72,7 @@ func nodeRm(c *cli.Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{Use: "rm NODE [NODE...]", Short: "Remove nodes from the cluster", Aliases: []string{"remove"}, Args: cli.AtLeast(1),
 		Long: `Rm removes a permanently failed node from the cluster, and frees the addresses of its tasks.
-On a node that still works, run 'shoal leave' instead.`,
+On a node that still works, drain it and run 'shoal leave' instead.`,
 		ValidArgsFunction: c.Complete(c.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, a := range args {
@@ -97,6 +97,6 @@ On a node that still works, run 'shoal leave' instead.`,
 			converge.WarnOfDoors(cmd.Context(), c)
 			return nil
 		}}
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "remove a node even if it is not down")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "remove a node even if it is not down, or if a service then starts without its data")
 	return cmd
 }

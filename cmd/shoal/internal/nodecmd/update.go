@@ -22,11 +22,13 @@ func nodeUpdate(c *cli.Env) *cobra.Command {
 	var detach, quiet bool
 	var replaceAfter time.Duration
 	cmd := &cobra.Command{Use: "update NODE", Short: "Change a node's name, role, availability or labels", Args: cli.Exactly(1),
-		Long: `Update changes a node. A drain moves the node's replicas to other nodes. A replica that
-has a volume of its own takes it along, and the command waits for that. It fails if such a
-replica has to stay because no other node has room, or if any replica has to stay because too
-many others of its service are down (--update-parallelism). Other replicas may still run on
-the node when the command returns. It then names them.`,
+		Long: `Update changes a node. A drain moves the node's replicas to other nodes, at the pace of their
+updates. It lets jobs finish, and stops global services last. Volumes move with their services,
+also those of a job or of a service at 0 replicas. An image that services need and that only
+this node has is copied to another one.
+
+The command waits until the machine can be switched off. If something has to stay, it keeps
+running, and the command names it and fails.`,
 		Example: `  shoal node update --availability drain node2     # move its replicas to other nodes
   shoal node update --role manager node3
   shoal node update --label-add disk=ssd node1
@@ -71,8 +73,10 @@ the node when the command returns. It then names them.`,
 				}
 			}
 			if before != nil {
-				warnOfImages(cmd.Context(), c, resp.GetNode().GetId())
 				warnOfData(c, before, detach)
+			}
+			if before != nil && detach {
+				warnOfImages(cmd.Context(), c, resp.GetNode().GetId())
 			}
 			if before != nil && !detach {
 				if err := awaitDrain(cmd.Context(), c, resp.GetNode(), before, quiet); err != nil {
@@ -84,7 +88,7 @@ the node when the command returns. It then names them.`,
 			return nil
 		}}
 	f := cmd.Flags()
-	f.BoolVarP(&detach, "detach", "d", false, "don't wait for the volumes and addresses that a drain moves, or for its replicas' turns")
+	f.BoolVarP(&detach, "detach", "d", false, "don't wait until a drained node can be switched off, and copy no images")
 	f.BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	f.StringVar(&name, "name", "", "rename the node in the cluster")
 	f.StringVar(&role, "role", "", "role of the node: manager or worker")

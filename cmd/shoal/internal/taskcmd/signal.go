@@ -23,13 +23,17 @@ func livingTask(ctx context.Context, c *cli.Env, ref, instead string) (*shoalv1.
 		return nil, c.PointTo(ctx, ref, err, "its tasks are REPLICAS")
 	}
 	if client.Lost(t) {
-		return nil, fmt.Errorf("task %s is lost: %s, and has not confirmed its end, so it may still run there: try again when the node is back",
-			t.GetName(), client.Reason(t))
+		return nil, fmt.Errorf("%w: try again when the node is back", mayRunOn(t))
 	}
 	if t.Node == "" || client.Ended(t) {
 		return nil, fmt.Errorf("task %s is not running: it is %s%s", t.Name, t.GetStatus().GetState(), strings.ReplaceAll(instead, "NAME", t.Name))
 	}
 	return t, nil
+}
+
+// mayRunOn returns the error about a task that is lost.
+func mayRunOn(t *shoalv1.Task) error {
+	return fmt.Errorf("task %s is lost: %s, and has not confirmed its end, so it may still run there", t.GetName(), client.Reason(t))
 }
 
 func killCmd(c *cli.Env) *cobra.Command {

@@ -22,7 +22,8 @@ func stopCmd(c *cli.Env) *cobra.Command {
 	var how stopFlags
 	cmd := &cobra.Command{Use: "stop [flags] TASK [TASK...]", Short: "Stop tasks created with shoal run", Args: cli.AtLeast(1),
 		Long: `Stop sends tasks their stop signal, and kills them after the grace period. Stopped tasks keep
-their output, and 'shoal start' runs them again.`,
+their output, and 'shoal start' runs them again. It fails if a task's node is down, because the
+task may run on there until the node is back.`,
 		Example:           "  shoal stop c1\n  shoal stop -t 60 -s INT c1",
 		ValidArgsFunction: c.Complete(c.TaskNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -108,6 +109,9 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, end ending) error 
 			}
 			if err != nil {
 				return err
+			}
+			if !remove && slices.ContainsFunc(now.GetTasks(), client.Lost) {
+				return cli.Pending("%w; it stops when the node is back", mayRunOn(now.GetTasks()[0]))
 			}
 			if ts := now.GetTasks(); !warned && slices.ContainsFunc(ts, client.Lost) {
 				c.Warn(c.API().Unconfirmed(ctx, ts))

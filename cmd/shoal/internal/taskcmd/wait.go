@@ -35,7 +35,10 @@ func waitCmd(c *cli.Env) *cobra.Command {
 					errs = append(errs, err)
 					continue
 				}
-				c.Warn(c.API().Unconfirmed(ctx, []*shoalv1.Task{t}))
+				if client.Lost(t) {
+					errs = append(errs, fmt.Errorf("%w: try again when the node is back", mayRunOn(t)))
+					continue
+				}
 				fmt.Fprintln(c.Out, t.GetStatus().GetExitCode())
 			}
 			return errors.Join(errs...)

@@ -21,7 +21,8 @@ func volumeExport(c *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "export VOLUME", Short: "Export a volume's files as a tar archive", Args: cli.Exactly(1),
 		Long: "Export writes a volume's files to a tar archive, with owners, modes, links, times and\nextended attributes. Sparse files stay sparse." +
 			"\n\nThe archive of a volume in use is of one moment, as after a power failure. The node copies the\n" +
-			"volume first, which needs room, and pauses the writers only for the last changes.",
+			"volume first, which needs room, and pauses the writers only for the last changes. If a writer\n" +
+			"can't be paused, the export succeeds only if no file changes meanwhile.",
 		Example: "  shoal volume export data > data.tar\n  shoal volume export data | gzip | ssh backup 'cat > data.tar.gz'",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			out, done, err := localfile.Archive(c, cmd, output, 0o600)
@@ -47,7 +48,7 @@ func volumeExport(c *cli.Env) *cobra.Command {
 func volumeImport(c *cli.Env) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{Use: "import VOLUME [FILE]", Short: "Replace a volume's files with those in a tar archive", Args: cobra.RangeArgs(1, 2),
-		Long:    "Import replaces all files of a volume with those in a tar archive, which it reads from FILE\nor standard input. The archive can be compressed with gzip. The volume is created if it\ndoesn't exist. If the import fails, or an export's checksum is wrong, the volume stays\nunchanged. First stop all tasks that use the volume.",
+		Long:    "Import replaces all files of a volume with those in a tar archive, which it reads from FILE\nor standard input. The archive can be compressed with gzip. The volume is created if it\ndoesn't exist. If the import fails, or an export's checksum is wrong, the volume stays\nunchanged. First stop all tasks that use the volume: on shared storage, also the writers\non other nodes.",
 		Example: "  shoal volume import data < data.tar",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := spec.ValidateVolumeName(args[0]); err != nil {

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/feature/volumes/volumehome"
 	"github.com/shoalnet/shoal/spec"
@@ -19,6 +20,9 @@ func backupNode(ctx context.Context, c *cli.Env, volume, ref string, imports boo
 	places, err := volumehome.Find(ctx, c.Node(), volume)
 	if err != nil {
 		return "", err
+	}
+	if places.Unanswered && ref == places.Self { // only a manager could look the name up
+		return "", nil
 	}
 	if ref != "" {
 		nodes, _, err := c.Nodes(ctx, ref)
@@ -34,14 +38,16 @@ func backupNode(ctx context.Context, c *cli.Env, volume, ref string, imports boo
 		return nodes[0].GetId(), nil
 	}
 	meant := places.Elsewhere(volume, !imports)
+	if writer := places.Writer(volume); writer != nil && writer.GetNodeName() != places.Self {
+		meant = []*shoalv1.VolumeCopy{writer} // only its node can pause it
+	}
 	switch {
 	case places.Unanswered:
-		fmt.Fprintf(c.Err, "warning: no manager answers, so it is unknown whether the copy of volume %s on %s is the one in use\n",
-			volume, places.Self)
-		return "", nil
+		return "", fmt.Errorf("no manager answers, so it is unknown whether the copy of volume %s on this node is the one in use: "+
+			"to take it anyway, add --node %s", volume, places.Self)
 	case len(meant) == 0:
 		if text := cmp.Or(places.Mismatch(volume, places.Self), places.Rival(volume)); text != "" {
-			fmt.Fprintf(c.Err, "warning: %s\n", text)
+			return "", fmt.Errorf("%s: choose a node with --node", text)
 		}
 		return "", nil
 	case len(meant) > 1:

@@ -102,7 +102,7 @@ func (s *Volumes) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 func wireCopies(copies []state.VolumeCopy) (out []*shoalv1.VolumeCopy) {
 	for _, c := range copies {
 		out = append(out, &shoalv1.VolumeCopy{Name: c.Name, Node: c.Node, NodeName: c.NodeName, Empty: c.Empty, Mounted: c.Mounted,
-			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away})
+			Writers: c.Writers, Stack: c.Stack, Lost: c.Lost, Home: c.Home, Away: c.Away, Writing: c.Writing})
 	}
 	return out
 }
@@ -210,6 +210,9 @@ func (s *Volumes) SyncVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest
 func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.SyncVolumesResponse) {
 	if r.GetNeeds() {
 		resp.Needed = data.Needed(r.GetNode(), r.GetLocate()...)
+	}
+	if r.GetLeaving() {
+		resp.AtStake = data.AtStake(r.GetNode())
 	}
 	if resp.Located = wireCopies(data.Copies(r.GetLocate())); r.GetNeeds() || len(r.GetLocate()) > 0 {
 		return

@@ -75,6 +75,17 @@ func (p Places) Elsewhere(name string, anyData bool) []*shoalv1.VolumeCopy {
 	return meant
 }
 
+// Writer returns the copy on shared storage that tasks write to now, if exactly one node has such tasks and can be
+// reached, and no service uses a local volume of that name. Otherwise it returns nil.
+func (p Places) Writer(name string) *shoalv1.VolumeCopy {
+	written := p.where(name, func(c *shoalv1.VolumeCopy) bool { return len(c.GetWriting()) > 0 })
+	local := slices.ContainsFunc(p.InUse(name), func(c *shoalv1.VolumeCopy) bool { return !c.GetMounted() })
+	if local || len(written) != 1 || written[0].GetAway() != "" {
+		return nil
+	}
+	return written[0]
+}
+
 // Describe says where copies of one volume are, like "volume pg of service db is on node2, which is down".
 func Describe(copies []*shoalv1.VolumeCopy) string {
 	var nodes []string
@@ -102,7 +113,7 @@ func (p Places) Mismatch(name, node string) string {
 	return fmt.Sprintf("%s: the volume of that name on %s is another one", Describe(used), node)
 }
 
-// Rival warns that this node's copy of a volume is in use, and that other services write to another one. It returns ""
+// Rival says that this node's copy of a volume is in use, and that other services write to another one. It returns ""
 // if they don't.
 func (p Places) Rival(name string) string {
 	used := p.InUse(name)
@@ -117,8 +128,7 @@ func (p Places) Rival(name string) string {
 	if len(others) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s, and %s: this command takes the first, unless you choose with --node",
-		Describe([]*shoalv1.VolumeCopy{own}), Describe(others))
+	return fmt.Sprintf("%s, and %s", Describe([]*shoalv1.VolumeCopy{own}), Describe(others))
 }
 
 // Named returns the names of a container's volumes whose files are on its node.

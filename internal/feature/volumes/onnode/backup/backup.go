@@ -21,6 +21,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/spec"
 )
 
 const (
@@ -50,6 +51,8 @@ type Export struct {
 	// Tasks lists the node's tasks, and Freeze is runner.Tasks.Freeze. Both are nil on a node without tasks.
 	Tasks  func(context.Context) []Task
 	Freeze func(ctx context.Context, ids []string) (thaw func() (pause time.Duration, held bool), err error)
+	// Others names the tasks of other nodes that may write to a volume on shared storage. It may be nil.
+	Others func(context.Context) ([]string, error)
 
 	// Note and Warn pass a line on to the user. They are never called while a task is frozen.
 	Note, Warn func(text string) error
@@ -68,13 +71,30 @@ func (e *Export) Run(ctx context.Context, out io.Writer) error {
 		return fmt.Errorf("export volume %s: %w", v.Name, err)
 	}
 	uses := e.Store.Uses(v.Name)
-	if writers := e.writers(ctx, v); e.NoPause || !slices.ContainsFunc(writers, Task.active) {
+	if why := e.unpaused(ctx, v); why != nil {
+		err = e.unchanged(ctx, v, why, why, "Stop the other writers", out)
+	} else if writers := e.writers(ctx, v); e.NoPause || !slices.ContainsFunc(writers, Task.active) {
 		err = e.direct(ctx, v, writers, uses, out)
 	} else if err = e.staged(ctx, v, release, out); errors.Is(err, errNoRoom) {
-		err = e.unchanged(ctx, v, err, out)
+		err = e.unchanged(ctx, v, errNoRoom, err, "Make room, put the copy on another disk with --temp-dir, stop its writers", out)
 	}
 	if err != nil {
 		return fmt.Errorf("export volume %s: %w", v.Name, err)
+	}
+	return nil
+}
+
+// unpaused says why the export can't pause all writers of a volume, or returns nil.
+func (e *Export) unpaused(ctx context.Context, v volume.Volume) error {
+	if e.NoPause || e.Others == nil || !IsShared(v) {
+		return nil
+	}
+	others, err := e.Others(ctx)
+	if err != nil {
+		return errors.New("no manager can tell whether other nodes write to its shared storage")
+	}
+	if len(others) > 0 {
+		return fmt.Errorf("this node can't pause task %s", spec.Few(others))
 	}
 	return nil
 }
@@ -119,16 +139,11 @@ func (e *Export) staged(ctx context.Context, v volume.Volume, release func(), ou
 	if err != nil {
 		return explained(err)
 	}
-	if isShared(v) {
-		if err := e.Warn(fmt.Sprintf("volume %s is on shared storage: its writers on other nodes weren't paused", v.Name)); err != nil {
-			return err
-		}
-	}
 	return volume.Export(ctx, dir, out)
 }
 
-// isShared reports whether other nodes may have the same files.
-func isShared(v volume.Volume) bool {
+// IsShared reports whether other nodes may have the same files.
+func IsShared(v volume.Volume) bool {
 	return v.Plugin != "" || slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3", "ceph"}, v.Options["type"])
 }
 

@@ -147,8 +147,28 @@ func TestChangeDuringAnExportWithoutWriters(t *testing.T) {
 			return archive.Write(b)
 		}))
 		_, refused := n.restored(&archive)
-		if (err != nil) != byTask || errors.Is(refused, volume.ErrArchive) != byTask || (len(n.said) == 0) != byTask || len(n.frozen) > 0 {
+		if err == nil || !errors.Is(refused, volume.ErrArchive) || len(n.frozen) > 0 {
 			t.Errorf("by a task: %t: export: %v, import: %v, said %q", byTask, err, refused, n.said)
+		}
+	}
+}
+
+func TestWritersThatCantBePaused(t *testing.T) {
+	shared := volume.Volume{Name: "pg", Options: map[string]string{"type": "nfs"}}
+	for name, c := range map[string]struct {
+		volume   volume.Volume
+		others   []string
+		err      error
+		unpaused bool
+	}{
+		"no other writer":           {volume: shared},
+		"a writer on another node":  {volume: shared, others: []string{"db.1 on n2"}, unpaused: true},
+		"no manager":                {volume: shared, err: io.EOF, unpaused: true},
+		"a local volume's namesake": {volume: volume.Volume{Name: "pg"}, others: []string{"db.1 on n2"}},
+	} {
+		e := Export{Others: func(context.Context) ([]string, error) { return c.others, c.err }}
+		if why := e.unpaused(t.Context(), c.volume); (why != nil) != c.unpaused {
+			t.Errorf("%s: %v", name, why)
 		}
 	}
 }

@@ -41,6 +41,8 @@ func (e *Export) direct(ctx context.Context, v volume.Volume, writers []Task, us
 	case err != nil || after == before:
 	case !e.NoPause && (e.Store.Uses(v.Name) != uses || slices.ContainsFunc(e.writers(ctx, v), Task.active)):
 		err = errors.New("a task has begun to write to it during the export: export it again")
+	case !e.NoPause:
+		err = errors.New("a program that is no task of this node has changed it during the export: stop that program, or " + noPause)
 	default:
 		err = e.Warn(fmt.Sprintf("the archive may be inconsistent: volume %s has changed during the export", v.Name))
 	}
@@ -51,8 +53,8 @@ func (e *Export) direct(ctx context.Context, v volume.Volume, writers []Task, us
 }
 
 // unchanged writes the archive from a volume whose writers run, and ends it only if no file has changed meanwhile.
-// noRoom says why there is no copy.
-func (e *Export) unchanged(ctx context.Context, v volume.Volume, noRoom error, out io.Writer) error {
+// why says why it can't pause them for a copy, detail says that in full, and remedy is what users can do about it.
+func (e *Export) unchanged(ctx context.Context, v volume.Volume, why, detail error, remedy string, out io.Writer) error {
 	before, err := treesync.Fingerprint(ctx, v.Path)
 	if err != nil {
 		return err
@@ -69,9 +71,9 @@ func (e *Export) unchanged(ctx context.Context, v volume.Volume, noRoom error, o
 		return err
 	}
 	if after != before || !bytes.Equal(first.Sum(nil), second.Sum(nil)) {
-		return fmt.Errorf("its files have changed during the export, and %w. Make room, put the copy on another disk with --temp-dir, stop its writers, or %s", noRoom, noPause)
+		return fmt.Errorf("its files have changed during the export, and %w. %s, or %s", detail, remedy, noPause)
 	}
-	if err := e.Warn(fmt.Sprintf("%v, so an export of volume %s succeeds only if no file changes meanwhile", errNoRoom, v.Name)); err != nil {
+	if err := e.Warn(fmt.Sprintf("%v, so an export of volume %s succeeds only if no file changes meanwhile", why, v.Name)); err != nil {
 		return err
 	}
 	_, err = out.Write(body.end)
