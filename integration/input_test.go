@@ -76,7 +76,7 @@ func TestBadInput(t *testing.T) {
 		"svc create --constraint x --name x -- true":   "==",
 		"svc create --name x":                          "command",
 		"svc create --hostname a..b --name x -- true":  "a..b",
-		"svc create -e =x --name x -- true":            "=x",
+		"svc create -e =x --name x -- true":            "has no name",
 		"svc create --env-file /nosuch --name x -- y":  "/nosuch",
 		"svc create --dns nosuch --name x -- true":     "nosuch",
 		"svc create --mode odd --name x -- true":       "mode",

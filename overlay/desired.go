@@ -279,7 +279,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 				ethMetric += reserved.MetricBehindLAN
 				asked = append(asked, own.Prefix.String())
 			}
-			if leads && !hasDefault[x.Is6()] && routes.handsOver(a, x.Is6()) {
+			if leads && routes.handsOver(a, x.Is6()) {
 				s.addFirst(wayBack(b.Netns, eth, number, x))
 			} else if leads && !hasDefault[x.Is6()] {
 				hasDefault[x.Is6()] = true
