@@ -266,7 +266,8 @@ func (p *Plan) others(ctx context.Context, now cluster) error {
 		if _, ok := wanted[name]; ok {
 			continue
 		}
-		if (p.settings.Prune || p.objects.former.removes(name)) && is.GetSpec().GetLabels()[LabelStack] == p.objects.Stack {
+		prunes := p.settings.Prune && !p.objects.skips(name)
+		if (prunes || p.objects.former.removes(name)) && is.GetSpec().GetLabels()[LabelStack] == p.objects.Stack {
 			p.pruned[name] = is
 			continue
 		}
