@@ -75,6 +75,14 @@ func (s *State) schedule(c *Schedule) Result {
 			r.Skipped++
 		}
 	}
+	// This gives tasks new versions, so it comes after the operations that name the old ones.
+	marked := map[string]bool{}
+	for _, op := range c.Ops {
+		if v := s.services[op.Service]; op.Kind == OpRemove && v != nil && !marked[v.ID] {
+			marked[v.ID] = true
+			s.markKeepers(v)
+		}
+	}
 	return r
 }
 
@@ -270,7 +278,7 @@ func (s *State) removeSlot(v *service, slot int) bool {
 	if !v.isCanary {
 		s.volumes.dropHomes(v, slot)
 		s.slotAddrs().removeSlot(s.services[v.ID], slot)
-		s.followStorage(s.services[v.ID])
+		s.services[v.ID].followSlots()
 	}
 	return true
 }

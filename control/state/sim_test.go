@@ -298,7 +298,7 @@ func (c *cluster) plan() (ops []ScheduleOp, next int64) {
 	if len(ops) > 0 {
 		r := c.must(Command{Schedule: &Schedule{Now: c.now, Ops: ops}})
 		if r.Skipped > 0 || r.Applied != len(ops) {
-			c.Fatalf("%d of %v were skipped", r.Skipped, ops)
+			c.Fatalf("%d of %v were skipped:\n%s", r.Skipped, ops, c.dump())
 		}
 	}
 	return ops, next

@@ -122,6 +122,12 @@ func (v *service) bequeath(t *task) {
 
 // followStorage brings a service's storage in line with its spec and its slots.
 func (s *State) followStorage(v *service) {
+	v.followSlots()
+	s.markKeepers(v)
+}
+
+// followSlots is the part of followStorage that changes no task.
+func (v *service) followSlots() {
 	if v.storage == nil {
 		return
 	}
@@ -132,6 +138,10 @@ func (s *State) followStorage(v *service) {
 		}
 	}
 	v.KeepsVolumes = v.keepsAny()
+}
+
+// markKeepers tells the running tasks that nobody stands in for any more to keep their volumes.
+func (s *State) markKeepers(v *service) {
 	for _, t := range v.tasks {
 		wanted := t.holds() && t.Desired == spec.DesiredRunning
 		if wanted && !t.KeepsVolumes && len(v.inheritance(t.Slot)) == 0 && v.keepsVolumesOf(t) {
