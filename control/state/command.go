@@ -188,6 +188,8 @@ type CreateService struct {
 	Created int64            `json:"created"` // Unix milliseconds
 	// Restore is as of UpdateService.
 	Restore bool `json:"restore,omitempty" level:"30"`
+	// Earlier are the IDs of services of its stack that the user's file may lack.
+	Earlier []string `json:"earlier,omitempty" level:"30"`
 }
 
 // UpdateService changes a service: its whole spec, or its count of replicas.

@@ -38,6 +38,7 @@ func TestUpgradeKeepsOpenRoutesOpen(t *testing.T) {
 	c.service(withRoutes(t, "api", "a.test/api:80 http://b.test:80"))
 	c.settle()
 	tasks := fmt.Sprint(c.s.Tasks(TaskFilter{}))
+	c.level = levels.V1_2
 	c.must(Command{RaiseLevel: &RaiseLevel{Level: levels.V1_2}})
 	c.settle()
 	c.wantRoutes("api", "[a.test/api:80,without=allow http://b.test:80,without=https]")
@@ -45,9 +46,8 @@ func TestUpgradeKeepsOpenRoutesOpen(t *testing.T) {
 	if now := fmt.Sprint(c.s.Tasks(TaskFilter{})); now != tasks || c.s.specLevel(api.Spec) >= levels.V1_2 {
 		t.Errorf("the tasks have changed, or need a newer node:\n%s\n%s", tasks, now)
 	}
-	asBefore, wider := withRoutes(t, "api", "a.test/api:80"), withRoutes(t, "api", "a.test/api:80 a.test/v2:80")
-	c.must(Command{UpdateService: &UpdateService{Ref: "api", Spec: &asBefore}}) // that opens nothing
-	wantErr(t, c.apply(Command{UpdateService: &UpdateService{Ref: "api", Spec: &wider}}).Err, ErrInvalid, "add without=allow")
+	unmarked := withRoutes(t, "api", "a.test/api:80")
+	wantErr(t, c.apply(Command{UpdateService: &UpdateService{Ref: "api", Spec: &unmarked}}).Err, ErrInvalid, "add without=allow")
 }
 
 func TestClosedPaths(t *testing.T) {

@@ -45,7 +45,7 @@ func (s *State) createService(c *CreateService) Result {
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
 	v.storage = newStorage(s.level, s.deploys.formerStorage(sp))
-	if err := s.volumes.admitUpdate(nil, v, sp); err != nil {
+	if err := s.volumes.admitUpdate(nil, v, sp, c.Earlier...); err != nil {
 		return Result{Err: err}
 	}
 	var u undo

@@ -16,12 +16,12 @@ import (
 // ownCopies is the way out for replicas that don't need the same files.
 const ownCopies = "set --on-missing-volume empty (deploy.x-shoal.on-missing-volume: empty)"
 
-// admit checks a service's next spec. was is nil for a new service.
-func (vs *volumes) admit(was, next *service) error {
+// admit checks a service's next spec. was is nil for a new service. earlier is as of CreateService.
+func (vs *volumes) admit(was, next *service, earlier []string) error {
 	if next.storage == nil {
 		return nil
 	}
-	err := cmp.Or(admitScale(was, next), vs.admitTwin(was, next))
+	err := cmp.Or(admitScale(was, next), vs.admitTwin(was, next, earlier))
 	if next.waitsForData() {
 		err = cmp.Or(err, vs.admitOtherVolumes(was, next), vs.admitPlaces(was, next))
 	}
@@ -157,8 +157,8 @@ func (vs *volumes) admitNewUses(was, next *service) error {
 }
 
 // admitUpdate is admit for the spec that v is about to get.
-func (vs *volumes) admitUpdate(was, v *service, sp spec.ServiceSpec) error {
+func (vs *volumes) admitUpdate(was, v *service, sp spec.ServiceSpec, earlier ...string) error {
 	next := *v
 	next.Spec, next.Ports = sp, sp.Ports
-	return vs.admit(was, &next)
+	return vs.admit(was, &next, earlier)
 }

@@ -262,7 +262,7 @@ func TestFirstReplicaFindsItsVolume(t *testing.T) {
 	d.back(n2)
 	d.rest()
 	// A second service with the volume runs beside the first, unless it may have a copy of its own.
-	for _, service := range []string{id, d.database("cron", 1)} {
+	for _, service := range []string{id, d.database("cron", 1, otherProgram)} {
 		if _, n := d.only(service); n != n2 {
 			t.Fatalf("a replica isn't on n2:\n%s", d.dump())
 		}

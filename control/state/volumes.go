@@ -27,7 +27,7 @@ type volumesEnv interface {
 	nodeName(id string) string
 	serviceOf(t *task) *service
 	serviceNamed(name string) *service
-	twinsOf(v *service) []*service
+	twinsOf(v *service, earlier []string) []*service
 
 	pinnedTo(v *service, n *node) bool
 	hostsAll(v *service, node string) bool

@@ -10,8 +10,8 @@ import (
 func TestSecondCopyNeverOutranks(t *testing.T) {
 	for name, begin := range map[string]func(d *disks){
 		"a job":                         func(d *disks) { d.database("other", 1, asJob, onMissing(spec.MissingVolumeEmpty)) },
-		"a service":                     func(d *disks) { d.change(d.database("other", 1), env("2")) },
-		"a service that is scaled down": func(d *disks) { d.scale(d.database("other", 2), 1) },
+		"a service":                     func(d *disks) { d.change(d.database("other", 1, otherProgram), env("2")) },
+		"a service that is scaled down": func(d *disks) { d.scale(d.database("other", 2, otherProgram), 1) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisks(t, 3)

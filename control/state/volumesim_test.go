@@ -86,6 +86,9 @@ func (d *disks) database(name string, replicas int, changes ...func(*spec.Servic
 	return id
 }
 
+// otherProgram lets a service share a database's files.
+func otherProgram(sp *spec.ServiceSpec) { sp.Task.Command = []string{"other"} }
+
 // crowd gives a node more tasks than the others have.
 func (d *disks) crowd(n *simNode) {
 	d.Helper()

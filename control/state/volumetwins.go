@@ -36,7 +36,7 @@ func admitScale(was, next *service) error {
 
 // admitTwin checks the files that a service begins to write to. Another service with the same program must not have them,
 // unless one stack file names both.
-func (vs *volumes) admitTwin(was, next *service) error {
+func (vs *volumes) admitTwin(was, next *service, earlier []string) error {
 	if !next.writesAlone() {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (vs *volumes) admitTwin(was, next *service) error {
 		if !ok || !u.Writes || had {
 			continue
 		}
-		for _, other := range vs.env.twinsOf(next) {
+		for _, other := range vs.env.twinsOf(next, earlier) {
 			if slices.ContainsFunc(other.tasks, func(t *task) bool { return vs.meets(next, other, t, u.Name) }) {
 				return fmt.Errorf("service %s runs the same program on %s, and two writers destroy a database: use another name, "+
 					"or remove that service; %s", other.Spec.Name, spec.DataName(u.Name), sharedFiles)
@@ -61,17 +61,22 @@ func (vs *volumes) meets(v, other *service, t *task, name string) bool {
 	if !t.Live() || t.Node == "" {
 		return false
 	}
-	return slices.Contains(other.exclusiveFiles(t), name) || vs.writes(t, name) && vs.env.hostsAll(v, t.Node)
+	if slices.Contains(other.exclusiveFiles(t), name) {
+		return true
+	}
+	elsewhere := func(d data) bool { return d.volume == name && len(d.copies) > 0 && !d.on(t.Node) }
+	return vs.writes(t, name) && vs.env.hostsAll(v, t.Node) && !slices.ContainsFunc(vs.boundTo(v, 1), elsewhere)
 }
 
-// twinsOf returns the services outside of v's stack that write alone and run v's program, in whatever version, by name.
-func (s *State) twinsOf(v *service) (out []*service) {
+// twinsOf returns the services that write alone and run v's program, in whatever version, by name. Of v's stack, only
+// the earlier ones count.
+func (s *State) twinsOf(v *service, earlier []string) (out []*service) {
 	stack := spec.StackOf(v.Spec.Labels)
 	for _, other := range s.services {
 		if other.ID == v.ID || other.removed || !other.hasMounts() {
 			continue
 		}
-		together := stack != "" && stack == spec.StackOf(other.Spec.Labels)
+		together := stack != "" && stack == spec.StackOf(other.Spec.Labels) && !slices.Contains(earlier, other.ID)
 		if !together && other.writesAlone() && sameProgram(&v.Spec.Task, &other.Spec.Task) {
 			out = append(out, other)
 		}

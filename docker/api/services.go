@@ -68,6 +68,7 @@ func (s *Server) serviceList(w http.ResponseWriter, r *http.Request) error {
 		}
 		out = append(out, d)
 	}
+	noteListed(r.Context(), out)
 	return ok(w, out)
 }
 
@@ -174,6 +175,9 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkExternalVolumes(ctx, in, nil); err != nil {
+		return err
+	}
 	sp, warnings, err := docker.ToServiceSpec(in)
 	if err != nil {
 		return badSpec(err)
@@ -193,7 +197,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 		sp.Docker = docker.Posted(in)
 		docker.SetFollowsTag(&sp, follows)
 	}
-	v, err := s.c.CreateService(ctx, api.ServiceSpec(sp))
+	v, err := s.c.CreateServiceBy(ctx, &shoalv1.CreateServiceRequest{Spec: api.ServiceSpec(sp), Earlier: listed(ctx, spec.StackOf(sp.Labels))})
 	if err != nil {
 		return serviceTaken(ctx, s.c, err, sp.Name)
 	}
@@ -259,6 +263,9 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	}
 	if c := in.TaskTemplate.ContainerSpec; c != nil && familiar(c.Image) == familiar(was.Task.Image) {
 		c.Image = was.Task.Image // clients shorten the names that they have read
+	}
+	if err := s.checkExternalVolumes(ctx, in, was.Task.Mounts); err != nil {
+		return nil, nil, err
 	}
 	sp, warnings, err := docker.UpdateServiceSpec(was, in)
 	if err != nil {

@@ -11685,6 +11685,7 @@ type CreateServiceRequest struct {
 	Spec          *ServiceSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`              // empty: one is made up
 	Restore       bool                   `protobuf:"varint,171,opt,name=restore,proto3" json:"restore,omitempty"` // as of UpdateServiceRequest
+	Earlier       []string               `protobuf:"bytes,172,rep,name=earlier,proto3" json:"earlier,omitempty"`  // IDs of services of its stack that the user's file may lack: it shares no files with them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11738,6 +11739,13 @@ func (x *CreateServiceRequest) GetRestore() bool {
 		return x.Restore
 	}
 	return false
+}
+
+func (x *CreateServiceRequest) GetEarlier() []string {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
 }
 
 type CreateServiceResponse struct {
@@ -30357,11 +30365,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05cause\x18\b \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
 	"\x14CreateServiceRequest\x12)\n" +
 	"\x04spec\x18\x01 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x19\n" +
-	"\arestore\x18\xab\x01 \x01(\bR\arestore\"D\n" +
+	"\arestore\x18\xab\x01 \x01(\bR\arestore\x12\x19\n" +
+	"\aearlier\x18\xac\x01 \x03(\tR\aearlier\"D\n" +
 	"\x15CreateServiceResponse\x12+\n" +
 	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xf5\x02\n" +
 	"\x14UpdateServiceRequest\x12\x10\n" +

@@ -45,7 +45,9 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 	s.orderNetworks(&sp, "")
 	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
 	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
-	cmd.CreateService.Restore = req.GetRestore() && s.h.Level() >= levels.V1_2
+	if s.h.Level() >= levels.V1_2 {
+		cmd.CreateService.Restore, cmd.CreateService.Earlier = req.GetRestore(), req.GetEarlier()
+	}
 	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.ProposeWhenFree)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Service(id)

@@ -12,11 +12,19 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/users/access"
 )
 
+// connKeeper is a handler that keeps something for each connection.
+type connKeeper interface {
+	ConnContext(ctx context.Context, c net.Conn) context.Context
+}
+
 // ServeDocker serves Docker's API at a socket until ctx ends, with its connections that were
 // taken over.
 func ServeDocker(ctx context.Context, wg *sync.WaitGroup, ln net.Listener, h http.Handler, log *slog.Logger) {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 30 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
-	srv.ConnContext = Identify(access.ViaDocker, nil)
+	if own, ok := h.(connKeeper); ok {
+		srv.ConnContext = own.ConnContext
+	}
+	srv.ConnContext = Identify(access.ViaDocker, srv.ConnContext)
 	wg.Go(func() {
 		if err := srv.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			log.Error("the socket of Docker's API closed", "error", err)
