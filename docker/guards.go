@@ -83,7 +83,7 @@ func CheckNetworkOptions(options map[string]string, internal bool) *Refusal {
 		case internal:
 		case name == "enable_ip_masquerade" && off, name == "inhibit_ipv4" && on:
 			return &Refusal{option, "option " + option + " is not supported, so its tasks would reach the outside: " +
-				"make the network internal, or remove the option"}
+				"make the network internal, with 'internal: true' or --internal, or remove the option"}
 		}
 	}
 	return nil

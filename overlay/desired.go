@@ -210,6 +210,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 	dev := ifName(PortPrefix, b.Task)
 	s.PortOwners[dev] = owner
 	hasDefault := map[bool]bool{} // by whether it is IPv6's
+	ledOut := map[bool]bool{}     // the same, unless an internal network has it: a later network may have had it until now
 	seen, routes := map[string]bool{}, defaultRoutes{b, nets, entrances}
 	for i, a := range b.Attachments {
 		n := nets[a.Network]
@@ -279,10 +280,10 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 				ethMetric += reserved.MetricBehindLAN
 				asked = append(asked, own.Prefix.String())
 			}
-			if leads && routes.handsOver(a, x.Is6()) {
+			if leads && !ledOut[x.Is6()] && routes.handsOver(a, x.Is6()) {
 				s.addFirst(wayBack(b.Netns, eth, number, x))
 			} else if leads && !hasDefault[x.Is6()] {
-				hasDefault[x.Is6()] = true
+				hasDefault[x.Is6()], ledOut[x.Is6()] = true, !n.Internal
 				all := netip.IPv4Unspecified()
 				if x.Is6() {
 					all = netip.IPv6Unspecified()

@@ -40,7 +40,7 @@ func (f *File) harmOf(g reader.Gap) string {
 	const noPassword = "a password would be empty or incomplete"
 	if g.Path == nil {
 		name, _, hasValue := strings.Cut(g.Text, "=")
-		if hasValue && f.entries[g.Text] && isSecret(name, g.Variable) {
+		if hasValue && f.entries[g.Text] && guards(name, g.Variable) {
 			return noPassword
 		}
 		return ""
@@ -51,7 +51,7 @@ func (f *File) harmOf(g reader.Gap) string {
 	section, key := g.Path[0], g.Path[2]
 	switch {
 	case ignored[key] != "", isOthers(key):
-	case section == "secrets" && key != "labels", isSecret(g.Variable, labelOf(g)):
+	case section == "secrets" && key != "labels", guards(g.Variable, labelOf(g)):
 		return noPassword
 	case key == "volumes" && f.prefixesVolume(g):
 	case section == "volumes" && key != "labels", section == "services" && key == "volumes":
@@ -70,6 +70,13 @@ func isOthers(key string) bool {
 }
 
 func isSecret(names ...string) bool { return slices.ContainsFunc(names, conceal.IsSecret) }
+
+// guards reports whether a variable is a secret whose lack may open something. Many files have an optional login at a
+// mail server, without which they only send no mail.
+func guards(names ...string) bool {
+	ofMail := func(name string) bool { return strings.Contains(strings.ToUpper(name), "SMTP") }
+	return isSecret(names...) && !slices.ContainsFunc(names, ofMail)
+}
 
 // labelOf returns the name of the label that has a gap, or "".
 func labelOf(g reader.Gap) string {

@@ -142,7 +142,7 @@ func TestLinesAreRefused(t *testing.T) {
 		"write the server's address":         server(`dns: dns.example.com`),
 		"begin the list with CMD":            server(`healthcheck: {test: [curl, hunter2]}`),
 		"would run all the time":             server(`deploy: {labels: {net.shoal.schedule: "@daily"}}`),
-		"write 'internal: true'": topLevel("",
+		"make the network internal": topLevel("",
 			"networks: {default: {driver_opts: {com.docker.network.bridge.enable_ip_masquerade: 'false'}}}"),
 		"the option size": topLevel("volumes: ['data:/d']", "volumes: {data: {driver_opts: {size: 1g}}}"),
 		"cluster volumes": topLevel("volumes: ['data:/d']", "volumes: {data: {x-cluster-spec: {group: a}}}"),
@@ -177,4 +177,12 @@ func TestLinesAreRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMailLoginIsOptional(t *testing.T) {
+	eachReading(t, "SMTP", server(`environment: ["SMTP_PASSWORD=${SMTP_PASSWORD}"]`), nil, func(t *testing.T, _ result, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -159,13 +159,14 @@ func TestAdapted(t *testing.T) {
 		got = append(got, strings.Join(append([]string{line}, own.Constraints...), " "))
 	}
 	const want = "bridge 1 default, busy 0, done 0, host 1 host, old 1 app, once 0, " +
-		"pinned 1 node.hostname==node1 node.id!=gone, ports 1 8080 30005, server 1"
+		"pinned 1 node.hostname==node1 node.id!=gone, ports 1 8080 30005, server 0"
 	if got := strings.Join(got, ", "); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	warnings := []string{"service bridge: network default", "service busy: it gets 0 replicas", "service done: it has completed",
 		"service everywhere: it has completed on the swarm, so it is not imported", "service once: it has completed",
-		"service pinned: constraint node.id == n1 becomes", "service pinned: constraint node.id!=gone names no node"}
+		"service pinned: constraint node.id == n1 becomes", "service pinned: constraint node.id!=gone names no node",
+		"service server: it gets 0 replicas"}
 	if !slices.EqualFunc(s.Warnings, warnings, strings.HasPrefix) {
 		t.Errorf("warnings %q, want %q", s.Warnings, warnings)
 	}

@@ -37,6 +37,7 @@ var allowed = map[string]struct {
 	"overlay/vxlan/observe.go":          {5, "the alias that marks a device as Shoal's"},
 
 	// Replacements of a text that the same function has made, whatever its words are.
+	"cmd/shoal/internal/cli/errortext.go":    {1, "the text of an error inside of the one that wraps it"},
 	"cmd/shoal/internal/contexts/link.go":    {1, "a typed error inside of another"},
 	"internal/feature/users/access/hide.go":  {1, "the text of a cause inside of its message"},
 	"internal/diagnosis/problems/service.go": {2, "the advice to read the logs"},

@@ -42,13 +42,14 @@ func TestOf(t *testing.T) {
 			service("site", "", func(sp *spec.ServiceSpec) { sp.Task.Configs = []spec.BlobRef{{Name: "site"}} }),
 		},
 	}
-	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db", "job-runs migrate"}
+	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db"}
+	newest := []string{"stack-files shop", "job-runs migrate"}
 	for level, want := range map[int][]string{
 		spec.LevelUsers: slices.Concat([]string{
 			"manager-down n1", "export-pauses pg", "own-labels typo", "affinity sticky",
 			"grants ci", "more-rights ci", "shared-tag ci",
-		}, recent, []string{"earlier-rules db", "earlier-rules web", "earlier-rules migrate"}),
-		20:          slices.Concat([]string{"manager-down n1"}, recent),
+		}, recent, []string{"earlier-rules db", "earlier-rules web", "earlier-rules migrate"}, newest),
+		20:          slices.Concat([]string{"manager-down n1"}, recent, newest),
 		state.Level: nil,
 	} {
 		c.Level = level
