@@ -65,7 +65,10 @@ func (e *Executor) mounts(ctx context.Context, c *client.Client, img client.Imag
 			if kept {
 				root = ""
 			}
-			return e.sources(ctx, m, b.Task, root)
+			if err := e.sources(ctx, m, b.Task, root); err != nil || kept {
+				return err
+			}
+			return e.coveredVolumes(ctx, m.places, img, root)
 		})
 	}
 	if err == nil {
