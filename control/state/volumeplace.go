@@ -164,7 +164,8 @@ func (p *planner) pickFor(sv *servicePlan, slot int) (int, spec.Cause) {
 	defer sv.preferTarget(slot, p.nodes)()
 	sv.replaces = runningIn(v, slot)
 	defer func() { sv.replaces = nil }()
-	if sv.home = sv.mode.home(p, slot); !v.hasMounts() && !v.aloneOnHost() {
+	sv.home = sv.mode.home(p, slot)
+	if !v.hasMounts() && !v.aloneOnHost() {
 		return p.pick(sv)
 	}
 	if why := p.awaitsFirst(v, slot); why.Code != "" {
@@ -224,11 +225,14 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 	if v.Spec.Global() || last != nil && last.rev == 0 { // see rebalance
 		return nil
 	}
-	// Nodes on which the service keeps failing are preferred only for the data that it wrote there.
+	// Nodes on which the service keeps failing, or whose disk does, are preferred only for the data that it wrote there.
 	add := func(always bool, nodes ...string) {
 		if nodes = slices.DeleteFunc(nodes, func(id string) bool {
 			i, ok := p.idx[id]
-			return !ok || !always && sv.fails[i] >= failMost
+			if !ok {
+				return true
+			}
+			return !always && (sv.fails[i] >= failMost || p.nodes[i].DiskFault != "")
 		}); len(nodes) > 0 {
 			out = append(out, nodes)
 		}
