@@ -33,7 +33,8 @@ func (z *Zone) moved(who side, m match, network string) (_ match, ok bool) {
 	}
 	claims := make([]claim, len(m.claims))
 	for i, c := range m.claims {
-		if claims[i], ok = z.claimOn(c, network); !ok {
+		claims[i], ok = z.claimOn(c, network)
+		if !ok {
 			return m, false
 		}
 		refused := to.denies && !c.unit.rules.admits && c.unit.key.id != who.asker.Service
@@ -48,7 +49,8 @@ func (z *Zone) moved(who side, m match, network string) (_ match, ok bool) {
 // claimOn returns the claim of the same service or task on another network. It fails while the replicas still join that network.
 func (z *Zone) claimOn(c claim, network string) (_ claim, ok bool) {
 	was := c.unit
-	if c.unit, ok = z.units.get(unitKey{was.key.id, network}); !ok {
+	c.unit, ok = z.units.get(unitKey{was.key.id, network})
+	if !ok {
 		return c, false
 	}
 	if c.ofService() {

@@ -67,8 +67,8 @@ func TestDockerOnEachNode(t *testing.T) {
 	const reaches = "exec %s sh -c 'busybox nc -w 2 $(busybox nslookup -type=a %s. | busybox tail -n +3 | " +
 		"busybox sed -n s/Address:.//p) 80 </dev/null && echo reached'"
 	worker.comesTo("reached", reaches, "beside", "brought")
-	manager.must("run -d --name visitor box:1")
-	manager.comesTo("reached", reaches, "visitor", "plainly")
+	worker.must("run -d --name visitor box:1")
+	worker.comesTo("reached", reaches, "visitor", "plainly")
 	worker.prints("own", "exec plainly sh -c 'busybox grep -q ^%s /etc/hosts && echo own'",
 		worker.must("inspect -f {{.NetworkSettings.Networks.bridge.IPAddress}} plainly"))
 	worker.prints("last words", "logs ended")

@@ -406,7 +406,7 @@ func (s site) withoutIPv6() {
 	s.ok("node1", "shoal run -d --name asks --node node2 --network both -- sleep 10000")
 	for i, c := range [][2]string{{"off", "all"}, {"eth", "eth0"}, {"loop", "lo"}} {
 		port := fmt.Sprint(8075 + i)
-		s.ok("node1", "shoal svc create --name %s --constraint node.name==node1 --network both -p %s:80 --sysctl net.ipv6.conf.%s.disable_ipv6=1 %s --mount type=bind,source=%s,target=/tools debian:1 /tools/whoami",
+		s.ok("node1", "shoal svc create --name %s --constraint node.name==node1 --network both -p %s:80 --sysctl net.ipv6.conf.%s.disable_ipv6=1 %s --mount type=bind,source=%s,target=/tools,ro debian:1 /tools/whoami",
 			c[0], port, c[1], withUsr, bin)
 		s.fromAfar(c[0], "both", port)
 	}

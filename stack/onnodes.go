@@ -120,7 +120,8 @@ func allows(constraints []string, info *shoalv1.NodeInfo) bool {
 // hasVolume reports whether the cluster has a volume whose name matches.
 func (d *disks) hasVolume(ctx context.Context, name *regexp.Regexp) (_ bool, err error) {
 	if d.copies == nil {
-		if d.copies, err = d.c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true}); err != nil {
+		d.copies, err = d.c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+		if err != nil {
 			return false, err
 		}
 	}

@@ -68,7 +68,8 @@ func (f *File) localMount(m mount.Mount, is *shoalv1.Service) *localMount {
 		return nil
 	}
 	var err error
-	if out.info, err = os.Stat(m.Source); err != nil || !hasContent(m.Source, out.info) {
+	out.info, err = os.Stat(m.Source)
+	if err != nil || !hasContent(m.Source, out.info) {
 		return nil
 	}
 	out.shipped = out.project && !f.changes(m.Source)

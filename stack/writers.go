@@ -89,7 +89,8 @@ func (p *Plan) checkWriters(now cluster) error {
 	written := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(now.services)) {
 		s := now.services[name]
-		if written[name] = writtenBy(s.GetSpec().GetTask()); len(written[name]) > 0 && p.pruned[name] == nil && writes(s) {
+		written[name] = writtenBy(s.GetSpec().GetTask())
+		if len(written[name]) > 0 && p.pruned[name] == nil && writes(s) {
 			writers = append(writers, s)
 		}
 	}

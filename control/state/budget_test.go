@@ -149,7 +149,8 @@ func TestDrainStopsReplicasInTurn(t *testing.T) {
 		if got := d.s.Data().Queued(n.id, d.now); len(got) != 1 || got[0].Replicas != 3 {
 			t.Fatalf("queued: %+v", got)
 		}
-		if d.wantLeast(id, want); len(d.live(id)) != 9 || d.s.Data().Queued(n.id, d.now) != nil {
+		d.wantLeast(id, want)
+		if len(d.live(id)) != 9 || d.s.Data().Queued(n.id, d.now) != nil {
 			t.Fatalf("the drain has not ended:\n%s", d.dump())
 		}
 	}

@@ -50,7 +50,8 @@ func TestUpgradeGivesServicesTheBudget(t *testing.T) {
 	d.down(d.nodeOf(id, 3))
 	d.rest()
 	d.change(id, env("2"))
-	if d.rest(); d.s.Stale(id) != 2 {
+	d.rest()
+	if d.s.Stale(id) != 2 {
 		t.Errorf("the update has stopped members while one is down:\n%s", d.dump())
 	}
 }

@@ -60,12 +60,6 @@ func (fs fetches) report(c *ReportImage) Result {
 	return Result{}
 }
 
-// pending reports whether a task waits for its image.
-func (fs fetches) pending(t *task) bool {
-	f, ok := fs[t.ID]
-	return ok && !f.Done
-}
-
 // failed reports whether a task's node can't get its image, and the task's cause says so.
 func (fs fetches) failed(t *task) bool {
 	return fs[t.ID].Failure != "" && t.why().Code == cause.NoImage

@@ -77,7 +77,8 @@ func TestKindOfADirectoryDecides(t *testing.T) {
 		d.tell(id, ofKind(kind))
 		_, home := d.only(id)
 		d.down(home)
-		if d.rest(); want == "" {
+		d.rest()
+		if want == "" {
 			d.wantOn(id, d.another(home))
 		} else {
 			d.wantText(d.waiting(id), want)

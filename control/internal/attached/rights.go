@@ -21,7 +21,8 @@ func (o owner) admit(c *state.CreateTask) (err error) {
 	}
 	t := spec.Task{Name: c.Name, Spec: c.Spec, ByWorker: c.ByWorker}
 	for i, a := range c.Networks {
-		if c.Networks[i].Network, err = o.mayJoin(t, a.Network, a.Aliases); err != nil {
+		c.Networks[i].Network, err = o.mayJoin(t, a.Network, a.Aliases)
+		if err != nil {
 			return err
 		}
 	}

@@ -22,7 +22,7 @@ func TestInStackWords(t *testing.T) {
 		"give --subnet, and --ip-range for the tasks":       "give 'ipam.config.subnet:', and 'ipam.config.ip_range:' for the tasks",
 		"allow more with " + advice.AllowMore.For("a"):      "allow more with 'deploy.placement.max_replicas_per_node:' in the stack file",
 		"or run " + advice.RemoveConstraint.For("x", "a"):   "or change 'deploy.placement.constraints:' in the stack file",
-		"or start: " + advice.AllowOwnCopy.For("a"):           "or start: 'deploy.x-shoal.on-missing-volume: empty' in the stack file",
+		"or start: " + advice.AllowOwnCopy.For("a"):         "or start: 'deploy.x-shoal.on-missing-volume: empty' in the stack file",
 		spec.ValidateServiceName("shop_a.b").Error(): `service name "shop_a.b" has a dot: use letters, digits, '-' and '_'; a.b may be an alias ` +
 			"of it: write 'networks: {default: {aliases: [a.b]}}', or add --compose",
 

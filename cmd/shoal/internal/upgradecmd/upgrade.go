@@ -12,8 +12,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/upgrade/outlook"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // New returns the command 'upgrade'.
@@ -74,7 +74,8 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 		return out, err
 	}
 	tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{})
-	if out.Tasks, err = converted(tasks, err, api.ToTask); err != nil {
+	out.Tasks, err = converted(tasks, err, api.ToTask)
+	if err != nil {
 		return out, err
 	}
 	networks, _, err := c.Networks(ctx)
@@ -87,7 +88,7 @@ func read(ctx context.Context, c *cli.Env) (out outlook.Cluster, _ error) {
 	}
 	volumes, err := c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
 	readData(ctx, c, volumes, &out)
-	if err != nil || out.Level < spec.LevelUsers {
+	if err != nil || out.Level < levels.Users {
 		return out, err
 	}
 	err = readUsers(ctx, c, &out)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -40,7 +41,7 @@ func (c Cluster) keptNames() []Change {
 	return eachService(func(c Cluster, v *spec.Service) (text, hint string) {
 		var names []string
 		for _, name := range slices.Sorted(maps.Keys(foreign[v.ID])) {
-			if c.Level < spec.LevelTeams || slices.Contains(v.Names.Kept, name) {
+			if c.Level < levels.Teams || slices.Contains(v.Names.Kept, name) {
 				names = append(names, fmt.Sprintf("%s will mean its own stack's, instead of %s", name, foreign[v.ID][name]))
 			}
 		}
