@@ -7,8 +7,10 @@ const (
 		"MaxFailureRatio":0.5,"Order":{"?":["start-first","stop-first"]}}`
 	fullHealth = `"Healthcheck":{"Test":{"?":[["CMD","true"],["CMD-SHELL","true"],["NONE"]]},"Interval":5000000000,
 		"Timeout":3000000000,"StartPeriod":1000000000,"Retries":2}`
-	fullMounts = `"Mounts":[
-		{"!Type":"volume","Source":"vol1","!Target":"/data","ReadOnly":false,
+	fullMounts = `"Mounts":[{"!Type":"volume","Source":"vol1","!Target":"/data","ReadOnly":false,` + restOfMounts
+	// Shoal refuses replicas that write to one volume, and can't share its node.
+	readersMounts = `"Mounts":[{"!Type":"volume","Source":"vol1","!Target":"/data","!ReadOnly":true,` + restOfMounts
+	restOfMounts  = `
 			"VolumeOptions":{"NoCopy":true,` + fullLabels + `,"DriverConfig":{"Name":"local","Options":{}}}},
 		{"!Type":"bind","!Source":"/etc","!Target":"/node","ReadOnly":true,
 			"BindOptions":{"Propagation":"rprivate","NonRecursive":true}},
@@ -36,7 +38,7 @@ const (
 			"Preferences":[{"!Spread":{"!SpreadDescriptor":"node.labels.zone"}}],
 			"Platforms":[{"Architecture":"amd64","OS":"linux"}]},
 		"LogDriver":{"Name":"json-file","Options":{"max-size":"1m"}},
-		"!ContainerSpec":{"!Image":"` + swarmImage + `:1",` + fullLabels + `,` + fullHealth + `,` + fullMounts + `,` + fullUlimits + `,
+		"!ContainerSpec":{"!Image":"` + swarmImage + `:1",` + fullLabels + `,` + fullHealth + `,` + readersMounts + `,` + fullUlimits + `,
 			"Command":["sh"],"Args":["-c","true"],"Hostname":"box","Env":["B=2","A=1"],"Dir":"/tmp","User":"1000",
 			"Groups":["2000"],"Init":{"?":[true,false]},"StopSignal":"SIGINT","TTY":true,"OpenStdin":true,"ReadOnly":true,
 			"StopGracePeriod":{"?":[0,3000000000]},"Hosts":["127.0.0.8 far near"],"Isolation":"default",

@@ -48,7 +48,7 @@ var serviceOptions = map[string]string{
 	"health=own":    program(`"Healthcheck":{"Test":["CMD","true"],"Interval":5000000000}`),
 	"health=none":   program(`"Healthcheck":{"Test":["NONE"]}`),
 	"dns":           program(`"Hosts":["127.0.0.8 far near"],"DNSConfig":{"Nameservers":["127.0.0.9"],"Search":["example.test"],"Options":["ndots:2"]}`),
-	"mounts": program(`"Mounts":[{"Type":"volume","Source":"vol1","Target":"/data","VolumeOptions":{"NoCopy":true}},` +
+	"mounts": program(`"Mounts":[{"Type":"volume","Source":"vol1","Target":"/data","ReadOnly":true,"VolumeOptions":{"NoCopy":true}},` +
 		`{"Type":"bind","Source":"/tmp","Target":"/node/","ReadOnly":true},{"Type":"tmpfs","Target":"/scratch","TmpfsOptions":{"SizeBytes":1048576}}]`),
 	"caps":  program(`"CapabilityAdd":["CAP_NET_ADMIN"],"CapabilityDrop":["MKNOD"],"Sysctls":{"net.core.somaxconn":"512"}`),
 	"flags": program(`"Init":true,"TTY":true,"ReadOnly":true,"Isolation":"default","Ulimits":[{"Name":"nofile","Soft":500,"Hard":600}]`),

@@ -76,9 +76,10 @@ var Lives = []Life{
 	{"without a node", []moment{
 		{name: "pending", tasks: "running/pending ",
 			service: service(idles, `{"TaskTemplate":{"Placement":{"Constraints":["node.labels.disk==ssd"]}}}`)},
-		{name: "labeled", node: `{"Labels":{"disk":"ssd"}}`, tasks: up},
-		{name: "drained", node: `{"Availability":"drain"}`, tasks: over + "running/pending "},
-		{name: "active", node: `{"Availability":"active"}`, tasks: over + up},
+		// The drain comes first, because Shoal would keep a replica that no other node takes.
+		{name: "drained", node: `{"Availability":"drain"}`, tasks: "running/pending "},
+		{name: "labeled", node: `{"Labels":{"disk":"ssd"}}`, tasks: "running/pending "},
+		{name: "active", node: `{"Availability":"active"}`, tasks: up},
 	}},
 	{"failing", []moment{{name: "failed", service: service("exit 3", never), tasks: "shutdown/failed "}}},
 	{"restarted", []moment{{name: "delayed", service: service("exit 3", waitsLong), tasks: "shutdown/failed ready/\\w+ "}}},
