@@ -77,7 +77,7 @@ func TestDockerOnEachNode(t *testing.T) {
 	manager.prints("Pause", "node ls -f role=worker --format {{.Availability}}")
 	manager.must("node update --availability active node2")
 	worker.prints(s.addrOf("node1")+":2377", "info -f '{{range .Swarm.RemoteManagers}}{{.Addr}}{{end}}'")
-	manager.must("rm -f brought beside plainly ended unused visitor")
+	worker.must("rm -f brought beside plainly ended unused visitor")
 	worker.must("network rm theirs")
 	s.ok("node1", "shoal svc rm first")
 
@@ -113,7 +113,7 @@ func TestDockerOnEachNode(t *testing.T) {
 	s.ok("node1", "shoal run -d --name inner --node node2 --network closed box:1")
 	worker.must("stop plain inner")
 	worker.must("start plain")
-	worker.refuses("isn't attachable", "start inner")
+	worker.refuses("not manually attachable", "start inner")
 	worker.must("rm -f plain inner")
 	manager.prints("", "ps -aq -f name=plain")
 }

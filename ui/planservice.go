@@ -175,7 +175,7 @@ func (p *plan) replace(subject string, replicas int, policy spec.UpdateConfig) {
 }
 
 // differences lists what a new spec changes. Of most settings it gives only the names, because
-// values such as variables and the command can be secret.
+// values such as variables can be secret.
 func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 	add := func(what, a, b string) {
 		if a != b {
@@ -183,12 +183,14 @@ func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 		}
 	}
 	add("Image", familiar(was.GetTask().GetContainer().GetImage()), familiar(now.GetTask().GetContainer().GetImage()))
+	add("Command", shellquote.Join(was.GetTask().GetCommand()...), shellquote.Join(now.GetTask().GetCommand()...))
 	add("Replicas", fmt.Sprint(was.GetReplicas()), fmt.Sprint(now.GetReplicas()))
 	add("Constraints", strings.Join(was.GetConstraints(), ", "), strings.Join(now.GetConstraints(), ", "))
 	for _, line := range conceal.Changes(was.GetTask().GetEnv(), now.GetTask().GetEnv()) {
 		out = append(out, "Variable "+line+".")
 	}
-	covered := map[string]bool{"task": true, "container": true, "image": true, "env": true, "replicas": true, "constraints": true, "docker": true}
+	covered := map[string]bool{"task": true, "container": true, "image": true, "command": true, "env": true,
+		"replicas": true, "constraints": true, "docker": true}
 	var others []string
 	for _, pair := range [][2]proto.Message{{was, now}, {was.GetTask(), now.GetTask()}, {was.GetTask().GetContainer(), now.GetTask().GetContainer()}} {
 		a, b := pair[0].ProtoReflect(), pair[1].ProtoReflect()

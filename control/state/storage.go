@@ -109,9 +109,11 @@ func (v *service) hasSlotData() bool {
 // hasMounts reports whether the service's replicas may have volumes or directories.
 func (v *service) hasMounts() bool { return len(v.Spec.Task.Mounts) > 0 || v.KeepsVolumes }
 
-// aloneOnHost reports whether the service is a single host task, which may write to any directory of its node.
+// aloneOnHost reports whether the service is a single host task, which may write to any directory of its node. A single
+// writer has its files on shared storage.
 func (v *service) aloneOnHost() bool {
-	return v.Spec.Task.Image == "" && v.Spec.Replicas == 1 && !v.Spec.Job()
+	alone := v.Spec.Replicas == 1 && !v.Spec.Job()
+	return alone && v.Spec.Task.Image == "" && !v.Spec.Task.SingleWriter
 }
 
 // kindOf returns the kind that a node has told of a volume or directory of a slot, or "".

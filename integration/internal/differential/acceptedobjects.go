@@ -20,6 +20,11 @@ var AcceptedOfObjects = []Known{
 			`^job\.defaults\.Spec\.((Update|Rollback)Config[^|]*\|[^|]+\|$|TaskTemplate\.RestartPolicy\.Condition\|any\|on-failure$)`),
 	},
 	{
+		What:    "the `Order` of updates and rollbacks is empty unless a client has set it",
+		Why:     "Shoal then [chooses one](../guides/updates.md), which isn't always `stop-first`",
+		pattern: match(`\.(Update|Rollback)Config\.Order\|stop-first\|(zero)?$`),
+	},
+	{
 		What:    "a service's `BindOptions` stay as they were posted",
 		Why:     "an added `Propagation` would replace the tasks when a client posts it back",
 		pattern: match(`^(service|job)\..*\.BindOptions(\|\|\{\}|\.Propagation\|rprivate\|)$`),

@@ -74,7 +74,7 @@ const (
 			"ShmSize":1048576,"Sysctls":{"kernel.msgmax":"9000"},"Init":{"?":[true,false]},"CpuShares":512,
 			"CpusetCpus":"0","NanoCpus":500000000,"Memory":67108864,"MemoryReservation":33554432,"PidsLimit":40}}`
 
-	fullNode  = `{"Name":"first",` + fullLabels + `,"!Role":"manager","!Availability":{"?":["active","pause","drain"]}}`
+	fullNode  = `{"Name":"first",` + fullLabels + `,"!Role":"manager","!Availability":{"?":["active","pause"]}}`
 	fullSwarm = `{"!Name":"default",` + fullLabels + `,"Orchestration":{"TaskHistoryRetentionLimit":{"?":[0,3]}},
 		"Raft":{"SnapshotInterval":5000,"KeepOldSnapshots":1,"LogEntriesForSlowFollowers":400,"ElectionTick":10,"HeartbeatTick":1},
 		"Dispatcher":{"HeartbeatPeriod":6000000000},"CAConfig":{"NodeCertExpiry":172800000000000},

@@ -22,7 +22,7 @@ func Rescue(ctx context.Context, c *client.Client, node string, show func(line s
 		return fmt.Errorf("can't list the images that services need: %w", err)
 	}
 	nodes, _, err := c.Nodes(ctx)
-	if err != nil {
+	if err != nil || len(nodes) == 1 { // the only node keeps the images until it runs the services again
 		return err
 	}
 	targets := rescuers(nodes, node)
