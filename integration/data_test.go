@@ -77,9 +77,10 @@ func TestDataOnVolumes(t *testing.T) {
 	s.ok("node1", "shoal net create app")
 	services := []string{"db", "cache", "queue"}
 	const policy = "--network app --update-monitor 200ms --rollback-monitor 200ms --update-parallelism 0"
-	s.ok("node1", "shoal svc create --name db %s --env POSTGRES_USER=app --env POSTGRES_PASSWORD=secret --mount type=bind,source=%s/db,target=/var/lib/postgresql/data postgres:debian", policy, dir)
+	const anyNode = policy + " --on-missing-volume empty" // the lab's nodes have the same directories
+	s.ok("node1", "shoal svc create --name db %s --env POSTGRES_USER=app --env POSTGRES_PASSWORD=secret --mount type=bind,source=%s/db,target=/var/lib/postgresql/data postgres:debian", anyNode, dir)
 	s.ok("node1", "shoal svc create --name cache %s --constraint node.hostname==node1 --mount type=volume,source=cache,target=/data redis:debian redis-server --bind 0.0.0.0 --protected-mode no --dir /data --appendonly yes --appendfsync always", policy)
-	s.ok("node1", "shoal svc create --name queue --replicas 2 %s --mount type=bind,source=%s/queue-{{.Task.Slot}},target=/data beanstalkd:debian", policy, dir)
+	s.ok("node1", "shoal svc create --name queue --replicas 2 %s --mount type=bind,source=%s/queue-{{.Task.Slot}},target=/data beanstalkd:debian", anyNode, dir)
 	acked := func(svc string) map[string]bool {
 		b, _ := os.ReadFile(filepath.Join(dir, svc+".acked"))
 		out := map[string]bool{}
