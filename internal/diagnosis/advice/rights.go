@@ -1,4 +1,4 @@
 package advice
 
-// For what a worker may do.
+// OpenNetwork lets workers attach containers to a network.
 var OpenNetwork = define("open-network", "net update --attachable %s")

@@ -9,7 +9,10 @@ import (
 // This file has the stack of a day of data. Its services have default settings, except for shorter delays.
 
 // VolumeImage is the image that has a VOLUME, at VolumeDir.
-const VolumeImage, VolumeDir = "localhost:1/shop/app:db", "/db/data"
+const (
+	VolumeImage = "localhost:1/shop/app:db"
+	VolumeDir   = "/db/data"
+)
 
 // dataSecret is a secret that all services of a day of data have.
 const dataSecret = "shop_key"
