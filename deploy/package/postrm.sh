@@ -42,7 +42,11 @@ if [ "$1" = purge ]; then
     # Not what is mounted in it: that may be a volume on a server.
     for path in /var/lib/shoal/* /var/lib/shoal/.[!.]* /run/shoal; do
         [ "$path" != $volumes ] || continue
-        rm -rf --one-file-system "$path" || echo "shoal: what is mounted there stays." >&2
+        if [ "$path" != /run/shoal ] && mountpoint -q "$path"; then
+            echo "shoal: what is mounted at $path stays." >&2
+        else
+            rm -rf --one-file-system "$path" || echo "shoal: what is mounted there stays." >&2
+        fi
     done
     rmdir $volumes /var/lib/shoal 2>/dev/null || true
     if [ -n "$(ls $volumes 2>/dev/null)" ]; then
