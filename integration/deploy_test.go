@@ -464,6 +464,9 @@ configs: {c: {file: ./c}}`
 			t.Fatalf("exit status %d, want %d and %q:\n%s%s", r.code, code, text, r.out, r.err)
 		}
 	}
+	tasks := f.ids("a")
+	today(0, "Updating service st_a") // the older command wrote an order that the file doesn't name
+	f.keeps("a", tasks)
 	today(0, "Nothing has changed")
 	f.write(file, 8182, 8181)
 	today(0, "the managers can't check the whole plan")

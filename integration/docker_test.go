@@ -105,7 +105,7 @@ func TestDockerCommand(t *testing.T) {
 		})
 	}
 	running("web", "2/2")
-	docker("stop-first", "service", "inspect", "--format", "{{.Spec.UpdateConfig.Order}}", "web")
+	docker("pause []", "service", "inspect", "--format", "{{.Spec.UpdateConfig.FailureAction}} [{{.Spec.UpdateConfig.Order}}]", "web")
 	docker("Running", "service", "ps", "--filter", "desired-state=running", "web")
 	docker("", "service", "scale", "-d", "web=1")
 	running("web", "1/1")
