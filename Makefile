@@ -88,8 +88,9 @@ ebpf: ## the programs of the fast path, plain TCP and trace from their C source
 	@scripts/setup ebpf
 	go generate ./fastpath/tc ./internal/feature/plaintcp/host ./internal/feature/evidence/host
 
-ui: ## the web UI from its source in ui/web (needs Node.js)
-	@cd ui/web && npm ci --silent && npm run --silent check && npm run --silent build
+ui: ## the web UI from its source in ui/web (needs Node.js 26)
+	@scripts/setup node
+	@PATH=$(CURDIR)/bin/nodejs/bin:$$PATH; cd ui/web && npm run --silent check && npm run --silent build
 
 ui-pictures: build ## the pictures of README.md and docs/operate/web-ui.md, by the web UI's test in Chromium
 	@scripts/setup test ui

@@ -76,7 +76,7 @@ func TestLoginOutlastsItsRenewals(t *testing.T) {
 	oauth2, missing := exec.LookPath(filepath.Join(bin, "oauth2-proxy/bin/oauth2-proxy"))
 	chromium, noBrowser := exec.LookPath("chromium")
 	if err := cmp.Or(missing, noBrowser); err != nil {
-		t.Skipf("run 'scripts/setup test browser' with micromamba: %v", err)
+		t.Skipf("run 'scripts/setup test ui' with micromamba: %v", err)
 	}
 	r, provider := peerRig{t, t.TempDir()}, &identityProvider{key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
 	issuer := httptest.NewServer(provider)

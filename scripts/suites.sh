@@ -284,7 +284,7 @@ suite_swarm() {
 }
 
 build_docker() {
-  plain compile docker go build -C integration/clients -gcflags=github.com/docker/cli/cmd/docker=-lang=go1.26 \
+  plain compile docker go build -C integration/clients -gcflags=github.com/docker/cli/cmd/docker=-lang=go1.27 \
     -o "$PWD/bin/clients/docker" github.com/docker/cli/cmd/docker
 }
 

@@ -15,7 +15,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x # the newest patch of go.mod's version
+          go-version: 1.27.x # the newest patch of go.mod's version
           check-latest: true
           cache: false
       - name: Import the key that signs the repository for apt, if there is one

@@ -37,7 +37,7 @@ func TestDocsNameTheGoVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "Go " + string(regexp.MustCompile(`(?m)^go (\S+)`).FindSubmatch(module)[1]) + " or newer"
+	want := "Go " + string(regexp.MustCompile(`(?m)^go (\S+?)(\.0)?$`).FindSubmatch(module)[1]) + " or newer"
 	for _, file := range []string{"README.md", "CONTRIBUTING.md", "docs/start/install.md", "docs/start/tutorial.md", "scripts/setup"} {
 		if text, err := os.ReadFile("../../" + file); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s doesn't say %q (%v)", file, want, err)

@@ -52,7 +52,7 @@ var examples = map[string]string{
 // finish gives each command an example, and a help that fits a terminal.
 func finish(root *cobra.Command) {
 	cobra.AddTemplateFunc("wrapped", func(f *pflag.FlagSet) string {
-		return strings.TrimRight(f.FlagUsagesWrapped(cli.StandardWidth), " \n")
+		return strings.TrimRight(flagUsages(f, cli.StandardWidth), " \n")
 	})
 	root.SetUsageTemplate(strings.NewReplacer(
 		".LocalFlags.FlagUsages | trimTrailingWhitespaces", "wrapped .LocalFlags",
@@ -69,4 +69,18 @@ func finish(root *cobra.Command) {
 		}
 	}
 	walk(root)
+}
+
+// flagUsages returns the help of flags. As in Docker's, a switch has no "[=true|false]" after its name.
+func flagUsages(flags *pflag.FlagSet, width int) string {
+	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
+	shown.SortFlags = flags.SortFlags
+	flags.VisitAll(func(f *pflag.Flag) {
+		c := *f
+		if f.Value.Type() == "bool" {
+			c.Value = struct{ pflag.Value }{f.Value} // hides the method IsBoolFlag
+		}
+		shown.AddFlag(&c)
+	})
+	return shown.FlagUsagesWrapped(width)
 }

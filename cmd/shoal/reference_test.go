@@ -51,7 +51,7 @@ func reference(root *cobra.Command) string {
 		fmt.Fprintf(&page, "| %s | %s | %s |\n", linkTo(cmd), escapeMarkdown(cmd.Short), strings.Join(verbs, ", "))
 	}
 	page.WriteString("\n## Global flags\n\nEvery command has `--help` and these flags:\n")
-	writeBlock(&page, "text", root.PersistentFlags().FlagUsagesWrapped(referenceWidth))
+	writeBlock(&page, "text", flagUsages(root.PersistentFlags(), referenceWidth))
 	for _, cmd := range shown(root) {
 		writeCommand(&page, cmd, "##")
 	}
@@ -117,7 +117,7 @@ func writeFlags(page *strings.Builder, cmd *cobra.Command) {
 			own.AddFlag(f)
 		}
 	})
-	writeBlock(page, "text", own.FlagUsagesWrapped(referenceWidth))
+	writeBlock(page, "text", flagUsages(own, referenceWidth))
 	if len(shared) > 0 {
 		fmt.Fprintf(page, "\nIt also has these flags of [svc create](#shoal-svc-create):\n%s.\n", strings.Join(shared, ",\n"))
 	}

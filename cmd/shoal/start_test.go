@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestNoSlowStart: each command runs the init functions of all packages.
+// TestNoSlowStart: each command runs the init functions of all packages, and so do the shim, the start and each health
+// check of a task. This library would double their time, and allocate 1.7 MB in every shim.
 func TestNoSlowStart(t *testing.T) {
 	deps, err := exec.Command("go", "list", "-deps", ".").Output()
 	if err != nil {

@@ -81,10 +81,10 @@ var wrong = []struct {
 	// Values that a flag can't have.
 	{"net ls -o yaml", 2, `output "yaml" is unknown: use json or wide`},
 	{"info -o x", 2, `output "x" is unknown: use json`},
-	{"init --data-path-port x", 2, `invalid argument "x" for "--data-path-port" flag: invalid syntax`},
+	{"init --data-path-port x", 2, `invalid argument "x" for "--data-path-port" flag: must be an integer`},
 	{"init --data-path-port 99999999999", 2, "value out of range"},
-	{"svc create --name web --replicas x -- a", 2, `invalid argument "x" for "--replicas" flag: invalid syntax`},
-	{"svc create --name web --stop-grace-period x -- a", 2, `"--stop-grace-period" flag: invalid duration "x"`},
+	{"svc create --name web --replicas x -- a", 2, `invalid argument "x" for "--replicas" flag: must be an integer`},
+	{"svc create --name web --stop-grace-period x -- a", 2, `"--stop-grace-period" flag: must be a duration like "30s"`},
 	{"svc create --name web --publish x -- a", 2, `publish "x"`},
 	{"svc create --name web -p 80:80:80:80 -- a", 2, "is not an address of the node"},
 	{"svc create --name web -p 70000:80 -- a", 2, `"70000"`},

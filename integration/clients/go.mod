@@ -1,6 +1,6 @@
 module github.com/shoalnet/shoal/integration/clients
 
-go 1.26.8
+go 1.27.0
 
 tool github.com/docker/cli/cmd/docker
 
@@ -110,7 +110,7 @@ require (
 	github.com/spf13/pflag v1.0.10 // indirect
 	github.com/tonistiigi/go-rosetta v0.0.0-00010101000000-000000000000 // indirect
 	github.com/traefik/paerser v0.2.2 // indirect
-	github.com/traefik/traefik/v3 v3.6.12
+	github.com/traefik/traefik/v3 v3.6.12 // v3.8 needs dynamic/ext, a module that Traefik does not publish
 	github.com/unrolled/render v1.0.2 // indirect
 	github.com/vulcand/predicate v1.2.0 // indirect
 	github.com/x448/float16 v0.8.4 // indirect

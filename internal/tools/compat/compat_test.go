@@ -16,7 +16,7 @@ type files = map[string]string
 func module(t *testing.T, content files) *tree {
 	t.Helper()
 	dir := t.TempDir()
-	all := files{"go.mod": "module example.com/m\n\ngo 1.26\n"}
+	all := files{"go.mod": "module example.com/m\n\ngo 1.27\n"}
 	maps.Copy(all, content)
 	for name, text := range all {
 		if strings.HasSuffix(name, ".go") {
@@ -164,7 +164,7 @@ func TestBuilds(t *testing.T) {
 }
 
 func TestInstallable(t *testing.T) {
-	const mod = "module example.com/m\ngo 1.26\n"
+	const mod = "module example.com/m\ngo 1.27\n"
 	const embeds = "import _ \"embed\"\n//go:embed page.html\nvar s string"
 	for _, c := range []struct {
 		name  string

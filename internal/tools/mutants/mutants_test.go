@@ -69,7 +69,7 @@ func names(all []*mutant) (out []string) {
 // TestARunFindsTheSurvivors: the mutant that doesn't compile isn't counted, and the one that loops is caught.
 func TestARunFindsTheSurvivors(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for path, text := range map[string]string{"go.mod": "module example\n\ngo 1.26\n", "example/example.go": example, "example/example_test.go": exampleTest} {
+	for path, text := range map[string]string{"go.mod": "module example\n\ngo 1.27\n", "example/example.go": example, "example/example_test.go": exampleTest} {
 		if err := write(path, text); err != nil {
 			t.Fatal(err)
 		}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/dockerhints"
 	"github.com/shoalnet/shoal/internal/api/rpc"
@@ -38,11 +40,21 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) int {
 // goErrorRE is what Go's own parsers say around the reason.
 var goErrorRE = regexp.MustCompile(`: (strconv\.\w+: parsing ".*": |time: )`)
 
+var digitsRE = regexp.MustCompile(`^[1-9][0-9]*$`)
+
+// tooLarge reports whether a number doesn't fit its flag. pflag then says that it must be an integer.
+func tooLarge(e *pflag.InvalidValueError) bool {
+	return digitsRE.MatchString(e.GetValue()) && strings.HasSuffix(e.Error(), " integer")
+}
+
 // FlagError returns the error of a flag as a usage error. It says what there is instead of a flag of Docker, and
 // leaves out the names of Go's parsers.
 func FlagError(cmd *cobra.Command, err error) error {
 	if instead := dockerhints.ForFlag(cmd, err); instead != "" {
 		err = fmt.Errorf("%w: %s", err, instead)
+	}
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && tooLarge(invalid) {
+		err = fmt.Errorf("invalid argument %q for \"--%s\" flag: value out of range", invalid.GetValue(), invalid.GetFlag().Name)
 	}
 	if clean := goErrorRE.ReplaceAllString(err.Error(), ": "); clean != err.Error() {
 		err = errors.New(clean)
