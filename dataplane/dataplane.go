@@ -446,6 +446,9 @@ func (d *Dataplane) compose(ctx context.Context) (gone map[string][]netip.Addr) 
 // passed records a pass of a plane. A pass counts even if it failed for some objects, so that
 // a drain doesn't wait for an unrelated fault.
 func (d *Dataplane) passed(plane int, pass reconcile.Pass) {
+	if plane == 0 && pass.Ops > 0 {
+		d.Ingress.Retry() // its routes need the overlay's devices, and a port may move to them with the next View
+	}
 	if plane == 0 && d.progress.routesMade(pass.Gen) {
 		d.Wake()
 	}

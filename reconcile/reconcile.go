@@ -165,6 +165,7 @@ type Failure struct {
 type object struct {
 	ObjectStatus
 	retryAt time.Time
+	round   uint64 // of the pass in which it failed
 	delay   time.Duration
 	cried   bool // that it keeps failing was said
 }
@@ -192,6 +193,8 @@ type Loop[W, H any] struct {
 	failing bool      // an object may have failed
 	swept   time.Time // when old objects were last forgotten
 	remarks []string
+	// retries counts the calls of Retry. round is its value when the newest pass began.
+	retries, round uint64
 }
 
 // New makes a loop; name is for the log.
@@ -411,6 +414,7 @@ func (l *Loop[W, H]) pass(ctx context.Context) time.Duration {
 	l.mu.Lock()
 	want, gen := l.want, l.gen
 	l.told, l.worked, l.workedN = false, want, l.wants
+	l.round = l.retries
 	l.mu.Unlock()
 	if gen == 0 {
 		return l.opt.Period
@@ -528,7 +532,19 @@ func (l *Loop[W, H]) held(name string, now time.Time) (time.Duration, bool) {
 	if o == nil || o.Phase != Failed || !now.Before(o.retryAt) {
 		return 0, false
 	}
-	return o.retryAt.Sub(now), true
+	return o.retryAt.Sub(now), o.round == l.round
+}
+
+// Retry ends the backoff of the objects that have failed, also in a pass that still runs. Call it when something that
+// they may have lacked has been made.
+func (l *Loop[W, H]) Retry() {
+	l.mu.Lock()
+	l.retries++
+	failing := l.failing
+	l.mu.Unlock()
+	if failing {
+		l.Wake()
+	}
 }
 
 func (l *Loop[W, H]) clear(name string) {
@@ -571,7 +587,7 @@ func (l *Loop[W, H]) note(of ObjectStatus, applied Op, err error, now time.Time)
 	} else {
 		o.Tries++
 		o.delay = min(max(2*o.delay, backoffMin), backoffMax)
-		o.retryAt = now.Add(o.delay)
+		o.retryAt, o.round = now.Add(o.delay), l.round
 		changed = changed || o.Err != err.Error()
 		o.Err, o.Failure = err.Error(), &Failure{applied, err}
 	}

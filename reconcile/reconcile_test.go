@@ -206,6 +206,28 @@ func TestBackoffHoldsOnlyTheFailedObject(t *testing.T) {
 	}
 }
 
+// TestRetryEndsTheBackoff: the first pass after Retry holds nothing back.
+func TestRetryEndsTheBackoff(t *testing.T) {
+	w := newWorld()
+	w.broken["route"] = true
+	passes := make(chan Pass, 100)
+	l := start(t, w, Options{Period: time.Hour, OnPass: func(p Pass) { passes <- p }})
+	l.Set([]string{"route"})
+	for range 3 { // it then backs off for 400 ms
+		<-passes
+	}
+	w.do(func() { w.broken["route"] = false })
+	l.Retry()
+	gen := l.Set([]string{"route", "port"})
+	p := <-passes
+	for p.Gen != gen {
+		p = <-passes
+	}
+	if !p.Clean() || len(w.names()) != 2 {
+		t.Errorf("the pass held back %d objects, and made %v", p.Held, w.names())
+	}
+}
+
 // batcher is a world that applies many operations at once.
 type batcher struct {
 	*world
