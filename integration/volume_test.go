@@ -88,8 +88,11 @@ func TestMounts(t *testing.T) {
 	}
 	s.ok("node1", "shoal svc rm web")
 	s.eventually(30*time.Second, s.containersLeft)
-	if got := s.ok("node1", "shoal volume ls -q"); got != "cache\ndata\netc\ninner\nouter\npg" {
-		t.Errorf("volumes: %q", got)
+	// The replica's three volumes without a name stay. Those of 'run --rm' are gone.
+	all := strings.Fields(s.ok("node1", "shoal volume ls -q"))
+	named := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return len(name) == 64 })
+	if strings.Join(named, " ") != "cache data etc inner outer pg" || len(all) != len(named)+3 {
+		t.Errorf("volumes: %q", all)
 	}
 }
 
