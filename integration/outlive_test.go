@@ -306,7 +306,7 @@ func TestContainersOutliveKills(t *testing.T) {
 	}
 	defer func() { _, _ = r.ctr("others", "tasks", "rm", "-f", "theirs") }()
 	r.ok("node1", "shoal svc rm keep w%d w%d", rounds-1, rounds)
-	r.ok("node1", "shoal svc create --name last --mode global --network app %s/app:0", plain)
+	r.ok("node1", "shoal svc create --name last --mode global --tmpfs /data --network app %s/app:0", plain)
 	r.ok("node2", "shoal leave")
 	r.ok("node1", "shoal svc rm last")
 	r.ok("node1", "shoal rm -f client")

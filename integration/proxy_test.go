@@ -258,7 +258,7 @@ func TestProxySettings(t *testing.T) {
 	owner := fmt.Sprintf("(pid %d)", os.Getpid())
 	r := s.on("node1", words("shoal svc create --name shop --network app --constraint node.name==node1 "+
 		"--endpoint-mode dnsrr --route http://plain.test:8000 "+s.originCommand())...)
-	if !strings.Contains(r.err, owner) || !strings.Contains(r.err, "warning: node2") {
+	if r.code != 1 || !strings.Contains(r.err, owner) || !strings.Contains(r.err, "port on node2") {
 		t.Errorf("svc create while port 80 is in use: exit status %d: %s", r.code, r.err)
 	}
 	if r := s.on("node2", "shoal", "doctor"); r.code == 0 || !strings.Contains(r.out, owner) {

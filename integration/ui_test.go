@@ -38,7 +38,7 @@ func TestPageForUsers(t *testing.T) {
     command: [sh, -c, "echo started; exec /bin/whoami"]
     environment: {PASSWORD: hunter2}
     volumes: [data:/data]
-    deploy: {placement: {constraints: [node.role==worker]}}
+    deploy: {placement: {constraints: [node.role==worker]}, x-shoal: {single-writer: false}}
 volumes:
   data: {}
 `)
