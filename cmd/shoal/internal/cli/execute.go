@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -40,11 +39,14 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) int {
 // goErrorRE is what Go's own parsers say around the reason.
 var goErrorRE = regexp.MustCompile(`: (strconv\.\w+: parsing ".*": |time: )`)
 
-var digitsRE = regexp.MustCompile(`^[1-9][0-9]*$`)
+var (
+	digitsRE  = regexp.MustCompile(`^[1-9][0-9]*$`)
+	integerRE = regexp.MustCompile(`^u?int\d*$`)
+)
 
 // tooLarge reports whether a number doesn't fit its flag. pflag then says that it must be an integer.
 func tooLarge(e *pflag.InvalidValueError) bool {
-	return digitsRE.MatchString(e.GetValue()) && strings.HasSuffix(e.Error(), " integer")
+	return digitsRE.MatchString(e.GetValue()) && integerRE.MatchString(e.GetFlag().Value.Type())
 }
 
 // FlagError returns the error of a flag as a usage error. It says what there is instead of a flag of Docker, and
