@@ -79,10 +79,10 @@ func (w *world) dropAtPort(ctx context.Context, a, b, match string) ([]route, fu
 	ns := w.labNode(a).Netns
 	undo := func(ctx context.Context) error { return inNetns(ctx, ns, "nft", "delete table inet operator") }
 	return []route{
-			{to: a, port: obstaclePort, servers: obstacleReplicas, want: fails},
-			{to: b, port: obstaclePort, servers: obstacleReplicas, want: works},
-		}, undo, inNetns(ctx, ns, "nft", fmt.Sprintf("add table inet operator; "+
-			"add chain inet operator bans { type filter hook prerouting priority raw; }; add rule inet operator bans tcp dport %d %s drop", obstaclePort, match))
+		{to: a, port: obstaclePort, servers: obstacleReplicas, want: fails},
+		{to: b, port: obstaclePort, servers: obstacleReplicas, want: works},
+	}, undo, inNetns(ctx, ns, "nft", fmt.Sprintf("add table inet operator; "+
+		"add chain inet operator bans { type filter hook prerouting priority raw; }; add rule inet operator bans tcp dport %d %s drop", obstaclePort, match))
 }
 
 // checkObstacle puts the round's obstacle in place, compares traces with connections, and takes it away.

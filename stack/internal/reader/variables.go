@@ -119,7 +119,7 @@ func (r *reader) readDotEnv(path string, v *variables, values map[string]string)
 func wrongDotEnv(path, text string, err error) error {
 	var required *template.MissingRequiredError
 	if errors.As(err, &required) {
-		return fmt.Errorf("%s: %w", path, required)
+		return fmt.Errorf("%s: %w", path, *required)
 	}
 	if m := lineRE.FindStringSubmatch(err.Error()); m != nil {
 		line, _ := strconv.Atoi(m[1])
