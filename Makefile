@@ -57,8 +57,8 @@ test-fuzz: PART = :$(FUZZTIME)
 $(SUITES): test-%:
 	@scripts/test $*$(PART)
 
-vms: build deb ## three real machines in QEMU, to play with (vm/cluster down)
-	@vm/cluster up --deb bin/package/shoal_*.deb
+vms: build deb ## three real machines in QEMU, to play with (scripts/vm/cluster down)
+	@scripts/vm/cluster up --deb bin/package/shoal_*.deb
 
 record-swarm: ## record anew what Debian's dockerd answers to the docker commands of integration/testdata/swarm
 	@scripts/test swarm
@@ -81,16 +81,15 @@ scale: ## 1,000 agents with 10,000 services on this machine; writes their part o
 generate: ## code from the .proto files, docs/reference/commands.md from the help texts, and the generated tables in docs/design
 	go run ./internal/tools/genproto api shoal/v1/shoal.proto
 	go test -count 1 ./cmd/shoal -run '^TestReference$$' -write-reference
-	go test -count 1 ./internal/testkit/deptest -run '^Test(Architecture|Features)$$' -write-imports
 	SHOAL_UPDATE=1 go test -count 1 ./internal/tools/testsum -run '^TestManualHasTheTable$$'
 
 ebpf: ## the programs of the fast path, plain TCP and trace from their C source
 	@scripts/setup ebpf
-	go generate ./fastpath/tc ./internal/feature/plaintcp/host ./internal/feature/evidence/host
+	go generate ./internal/plane/fastpath/tc ./internal/feature/plaintcp/host ./internal/feature/evidence/host
 
-ui: ## the web UI from its source in ui/web (needs Node.js 26)
+ui: ## the web UI from its source in internal/feature/ui/web (needs Node.js 26)
 	@scripts/setup node
-	@PATH=$(CURDIR)/bin/nodejs/bin:$$PATH; cd ui/web && npm run --silent check && npm run --silent build
+	@PATH=$(CURDIR)/bin/nodejs/bin:$$PATH; cd internal/feature/ui/web && npm run --silent check && npm run --silent build
 
 ui-pictures: build ## the pictures of README.md and docs/operate/web-ui.md, by the web UI's test in Chromium
 	@scripts/setup test ui

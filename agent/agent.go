@@ -21,18 +21,17 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/nodeapi"
 	"github.com/shoalnet/shoal/agent/internal/paths"
 	"github.com/shoalnet/shoal/agent/internal/solo"
-	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
 	usersnode "github.com/shoalnet/shoal/internal/feature/users/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/internal/node/metrics"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -92,9 +91,13 @@ func New(cfg Config) (*Agent, error) {
 	a.cfg.gate = usersnode.New(usersnode.Config{
 		Socket: cfg.Socket, Docker: cfg.DockerFor.plain(), Log: a.log,
 		Self: a.identity,
-		Manager: func() *control.Manager {
-			if m := a.current(); m != nil {
-				return m.manager.Current()
+		Manager: func() usersnode.Manager {
+			m := a.current()
+			if m == nil {
+				return nil
+			}
+			if own := m.manager.Current(); own != nil { // a nil pointer in the interface would pass for a manager
+				return own
 			}
 			return nil
 		},

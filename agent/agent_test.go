@@ -17,14 +17,14 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/ingress/ingresstest"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/control"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/plane/ingress/ingresstest"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/overlay/overlaytest"
-	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip/viptest"
 )

@@ -7,12 +7,12 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/agent/internal/directory"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

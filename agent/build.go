@@ -23,10 +23,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/control"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	evidencenode "github.com/shoalnet/shoal/internal/feature/evidence/onnode"
@@ -45,9 +43,11 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/storage"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/writers"
 	"github.com/shoalnet/shoal/internal/node/identity"
-	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dns"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -235,11 +235,19 @@ func (m *member) storage() storage.Node {
 	return storage.Node{Volumes: m.cfg.Volumes, Files: m.cfg.Files}
 }
 
+// checkImagesAlone asks the node's own manager which images are needed. It returns nil if the node runs none.
+func (m *member) checkImagesAlone(req *shoalv1.CheckImagesRequest) *shoalv1.CheckImagesResponse {
+	if own := m.manager.Current(); own != nil {
+		return own.CheckImagesAlone(req)
+	}
+	return nil
+}
+
 // buildStorage creates the parts that look after images and volumes.
 func (m *member) buildStorage(id identity.Identity) {
 	m.images = imagesnode.New(imagesnode.Config{
 		Node: id.NodeID, Store: m.cfg.Images, TTL: m.cfg.ImageTTL, Managers: m.client, Dial: m.dial,
-		Manager: func() *control.Manager { return m.manager.Current() }, Solo: func() bool { return m.self.Get().Solo },
+		CheckAlone: m.checkImagesAlone, Solo: func() bool { return m.self.Get().Solo },
 		Changed: m.reports.Wake, Before: m.sweepVolumes, Log: m.log,
 	})
 	m.plugins = &plugins.Watcher{Store: m.cfg.Volumes, Changed: m.reports.Wake}

@@ -7,8 +7,8 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/checks"
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/access"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 )
 

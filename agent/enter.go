@@ -13,15 +13,16 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/agent/internal/claims"
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
+	"github.com/shoalnet/shoal/internal/model/managerfiles"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/listen"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -119,7 +120,7 @@ func (a *Agent) forget() error {
 // that was left, or of an init or join that was cut short by the agent's death.
 func (a *Agent) removeClusterFiles() error {
 	errs := []error{durable.RemoveTwice(peer.Path(a.cfg.DataDir)), certs.Remove(a.cfg.DataDir, a.cfg.VolatileDir)}
-	for _, p := range []string{control.MarkPath(a.cfg.DataDir), control.NextPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), cache.Path(a.cfg.DataDir), cache.ChangesPath(a.cfg.DataDir), claims.Path(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), control.LockPath(a.cfg.DataDir)} {
+	for _, p := range []string{managerfiles.Mark(a.cfg.DataDir), control.NextPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), cache.Path(a.cfg.DataDir), cache.ChangesPath(a.cfg.DataDir), claims.Path(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), managerfiles.Lock(a.cfg.DataDir)} {
 		errs = append(errs, os.RemoveAll(p))
 	}
 	return errors.Join(errs...)

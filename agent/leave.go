@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/node/identity"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

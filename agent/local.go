@@ -7,16 +7,16 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/control"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
 	"github.com/shoalnet/shoal/internal/kernel/machine"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/internal/plane/fastpath"
+	"github.com/shoalnet/shoal/internal/runtime/cgroup"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

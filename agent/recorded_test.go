@@ -11,8 +11,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/recordings"
-	"github.com/shoalnet/shoal/runtime/volume"
 )
 
 // TestRecordedNodes opens the data directories that the releases' binaries have written. Each node has its identity,

@@ -7,7 +7,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/report"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // reported returns the parts of the node that its reports describe.

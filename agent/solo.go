@@ -9,11 +9,11 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/solo"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // leadWait is how long a node on its own may take to lead its hidden cluster.

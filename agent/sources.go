@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	plain "github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // Client sends requests to a node's agent through its unix socket. The types of its three clients are

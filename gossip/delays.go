@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/gossip/internal/life"
-	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
+	"github.com/shoalnet/shoal/internal/model/distance"
 )
 
 // This file measures how late answers come, and derives all times and limits of the pings from that.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
+	"github.com/shoalnet/shoal/internal/model/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/gossip/internal/life"
 	"github.com/shoalnet/shoal/internal/base/delay"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
+	"github.com/shoalnet/shoal/internal/model/distance"
 )
 
 // member is another node as far as memberlist and our pings tell.

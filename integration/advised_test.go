@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestAdvisedSetUp has what docs/operate/production.md advises, on the data path that users' kernels choose: rules, encryption

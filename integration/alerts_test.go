@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // quickAlerts returns a file with the shipped alerts, whose minutes have become seconds, and the alerts' names.

@@ -17,10 +17,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
-	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/runtime/cgroup"
 )
 
 // backupPage writes the files of docs/operate/backup.md below a directory, and returns its two scripts: for the first backup,

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // routerConf is BIRD's configuration of a router that spreads packets over all nodes with a route.

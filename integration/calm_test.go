@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	driver "github.com/shoalnet/shoal/docker/engine"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	driver "github.com/shoalnet/shoal/internal/feature/docker/engine"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/calm"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // staysCalm wants each agent that runs to use less than a tenth of a core.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // fault is one way to break a cluster, and what has to name it. The texts are regular expressions.

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/control"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/testkit/clockstep"
-	"github.com/shoalnet/shoal/lab"
-	"github.com/shoalnet/shoal/peer"
 )
 
 // TestCertificateIsVisible: how it stands with a node's certificate is to be seen in

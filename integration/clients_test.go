@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestClients: programs that people run beside a swarm find in Shoal what they look for.

@@ -20,9 +20,9 @@ import (
 	types100 "github.com/containernetworking/cni/pkg/types/100"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/seedtest"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // attempt runs the plugin for a container once, and returns what it prints. kill, if it isn't 0, is when

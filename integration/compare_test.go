@@ -17,9 +17,9 @@ import (
 
 	"github.com/safchain/ethtool"
 
-	"github.com/shoalnet/shoal/fastpath/tc"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/plane/fastpath/tc"
 )
 
 // TestFastPathChangesOnlySpeed gives two labs the same generated traffic and settings of their hosts.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestFullConntrack: trace and doctor name a full table.

@@ -22,9 +22,9 @@ import (
 	shimapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"github.com/containerd/ttrpc"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // anImage is an image of one layer.

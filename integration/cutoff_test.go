@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // nodesOf returns the nodes of a service's running replicas, sorted.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // usual is a cluster as most users have it: Debian's kernel, virtio-net cards, and agents without

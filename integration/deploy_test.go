@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // stackFile is one stack in a lab, and the directory with its files.

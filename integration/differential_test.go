@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/integration/internal/differential"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/seedtest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // sequenceLength is the number of calls in a generated sequence.

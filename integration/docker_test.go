@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // answers serves the recorded answers of an engine, which are files named as its routes are.
@@ -255,7 +255,7 @@ configs: {site: {file: ./pw}}
 
 	// What a swarm of dockerd has comes here, but for what exists.
 	engine := filepath.Join(dir, "engine")
-	answers(t, engine, "../stack/testdata/swarm")
+	answers(t, engine, "../internal/feature/stack/testdata/swarm")
 	if out := s.ok("node1", "shoal import --from unix://%s", engine); !strings.Contains(out, "labels.disk: - -> ssd") || !strings.Contains(out, "shoal secret create pw FILE") || s.on("node1", "shoal", "config", "inspect", "tmpl").code == 0 {
 		t.Errorf("import without --apply: %s", out)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestDockerOnEachNode: a node answers for its containers while it is in no cluster, as a manager, and as a worker.

@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestDockerAfterPowerCut: a container that ran has exited, and one that never ran is still created.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestDockerSharesNamespaces: --pid and --ipc with container:NAME join the other container's namespaces and its /dev/shm.

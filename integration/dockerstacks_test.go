@@ -11,7 +11,7 @@ import (
 
 	dockertypes "github.com/moby/moby/api/types/container"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestWhatToolsLookFor: a container finds its ID, the node's volumes and its own figures where Docker has them.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // post sends a call on a connection of its own, and returns that with what follows the answer's header.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 const (

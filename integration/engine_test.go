@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	driver "github.com/shoalnet/shoal/docker/engine"
+	driver "github.com/shoalnet/shoal/internal/feature/docker/engine"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // dockerEngine is a Docker Engine on a node, with an image of the test's own server and client.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // Rules that the computed way doesn't meet, because its packet is short and has no options.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // plantedCause is an entry of a file in testdata/causes. After "cause NAME" it has these lines:

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestEvidenceInSetUps repeats TestEvidence with the other ways between nodes.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/fastpath/tc"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/plane/fastpath/tc"
 )
 
 // onPath runs tests of the shared lab, which has --fast-path auto, in a lab with another value.

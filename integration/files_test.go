@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/chaos"
 	"github.com/shoalnet/shoal/internal/testkit/seedtest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestFilesOfANode: whatever becomes of what a node keeps while its agent, or all of it,

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestFirstHandshakes: a node keeps its replica while its first handshakes of WireGuard are lost. If they never pass,

@@ -11,7 +11,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // silentAddr is an address of the underlay for [site.silence].

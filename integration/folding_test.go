@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestFolding: on an encrypted network, busy TCP passes WireGuard without VXLAN, and the underlay can read none of it.

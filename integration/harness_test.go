@@ -6,7 +6,7 @@
 // binaries (make build); without it they are built. SHOAL_TEST_VM=1 says that
 // the tests run in the virtual machine, on IPVS, where everything is slower.
 // scripts/suites.txt names the tests that run there. If that machine has virtio-net cards
-// (vm/run --cables), the nodes use them, and the agents have their default settings.
+// (scripts/vm/run --cables), the nodes use them, and the agents have their default settings.
 package integration
 
 import (
@@ -27,9 +27,9 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 var (

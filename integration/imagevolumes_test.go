@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // loadDatabase gives all nodes the image localhost:5000/db:1, which has VOLUME /db/data.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/moby/profiles/seccomp"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // debian is an image in which programs of this machine's Debian packages run, once its

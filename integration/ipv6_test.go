@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestIPv6Only: a cluster whose nodes have only IPv6 between them. A node dies, and comes back.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestIPVSUnderLoad: with IPVS, scaling, an update and a drain lose no request, and a node's death loses

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/spec"
 )
 

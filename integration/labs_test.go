@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // This file says which tests take turns in a lab. A test that changes more than tidy undoes comes late, with a comment.

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/dns/dnstest"
 	"github.com/shoalnet/shoal/integration/internal/differential"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/plane/dns/dnstest"
 	"github.com/shoalnet/shoal/internal/testkit/packets"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // office is a lab whose underlay is the LAN. The outside is its router, and a client.

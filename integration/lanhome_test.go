@@ -15,8 +15,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/mcast"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestLANAtHome has what programs for homes need of a LAN beside their overlay.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestLANObstacles has a LAN's router, a VPN and a hypervisor decide who reaches a task.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // typed says of a line of Docker's what there must be before it, and what is to come of

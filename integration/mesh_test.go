@@ -15,7 +15,7 @@ import (
 
 	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // repairTime is how long the mesh may take to find another way.

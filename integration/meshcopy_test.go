@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestCopyOfADiskInTheMesh starts a machine with the disk of a node behind a NAT, and with that of the only manager.

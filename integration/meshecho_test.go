@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // echoConn is a connection from a task's namespace to the echo port of a service. It needs no agent.

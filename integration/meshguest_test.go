@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestMeshInKernel has the kernel's WireGuard on a direct way through a NAT, and with wireguard-go at the end of a relayed way.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestUpgradeIntoTheMesh takes a cluster of a release without them to encryption and into the mesh. Both wait for the last worker.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/mcast"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // casting is a lab with the network app, which carries multicast. In a guest it is encrypted.

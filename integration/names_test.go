@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/feature/names/process"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestNamesOutliveTheAgent: glibc, musl and Go find services and outside names, whatever happens to their node's agent.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // narrowLab has a machine behind a router whose route to it has an MTU of 1,300. The links have the usual MTU, so TCP

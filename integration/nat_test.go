@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // behindNAT gives a node of a lab a private address, and its former one to a router

@@ -17,9 +17,9 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/proc"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/seedtest"
-	"github.com/shoalnet/shoal/lab"
-	"github.com/shoalnet/shoal/runtime/volume"
 )
 
 // ctr asks the lab's containerd itself, in a node's namespace of it.

@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/ui"
+	"github.com/shoalnet/shoal/internal/feature/ui"
 )
 
 // pageData has what a browser gets from the page of node1.

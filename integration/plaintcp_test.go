@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/fastpath/tc"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/plane/fastpath/tc"
 	"github.com/shoalnet/shoal/internal/testkit/packets"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestPlainTCP: busy connections leave the tunnel behind a strict firewall that checks sources, and return to it

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestMixedPlatforms has a node whose binary says that it is for arm64.

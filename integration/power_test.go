@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // bootTime is how long a node may take to serve after a boot. It waits 5 s for a manager first.

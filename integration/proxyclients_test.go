@@ -24,7 +24,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/process"
 	"github.com/shoalnet/shoal/internal/feature/routes/proxytest"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // originVariable makes this program a replica behind a route.

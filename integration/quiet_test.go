@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/starve"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // awaitQuiet waits until a node sends no more packets than a swarm's.

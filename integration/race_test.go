@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // withRaceDetector gives a lab the shoal that SHOAL_RACE names, as "make test-race" does for the tests whose names end in

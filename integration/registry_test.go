@@ -31,8 +31,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // Where a lab's registries are: one content, by three doors.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestReleased: today's agent opens a manager's data of the released build whole, and the

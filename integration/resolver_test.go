@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/dns/dnstest"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/plane/dns/dnstest"
 )
 
 // TestInternalNames: the first resolver knows internal names and is slow, the second

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/integration/internal/roles"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // roleStack has the value hunter2-@ in a variable, a secret, a config and its logs. @ is the stack's name.

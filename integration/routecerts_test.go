@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // serialAt requests a host from a node over HTTPS, trusting only root, and returns the certificate's serial number.

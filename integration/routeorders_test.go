@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestOrdersAreFinished has a CA whose downloads fail beyond a change of the leader, and that wants an early renewal.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // awaitCurl waits until curl on node1 gets an answer from a node's proxy whose body and status end with want.

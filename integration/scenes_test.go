@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/packets"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // forced lists the scenes in which the kernel makes IPVS differ from nftables, each with its evidence.

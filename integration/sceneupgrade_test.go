@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // TestUpgradeKeepsConnections: connections and flows on each way go on through an upgrade from the last release, and

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestNightlyDump runs the example of docs/guides/jobs.md with a real PostgreSQL. The schedule goes on after the leader's death.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // sharedLab is a lab that tests use one after the other. A test that fails may have left it in any state, so the next

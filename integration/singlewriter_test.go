@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/proc"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // writerPair is a process and a container that are single writers. Each adds its task's ID to its service's file

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // Both programs know their peers only by address. etcd's members wait until members.e has all three, which are healthy

@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // engine is a server of Docker's API, at which the docker command is typed.

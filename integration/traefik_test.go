@@ -24,9 +24,9 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/proxytest"
 	"github.com/shoalnet/shoal/internal/feature/routes/server"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/stack"
 )
 
 // TestConvertLikeTraefik sends the same requests to a real Traefik, which reads generated labels from a stand-in for a swarm,

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // inTurns returns a function that runs a subtest in a lab. The subtests get the same lab one after the other, and may

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // TestTutorial runs the commands of docs/start/tutorial.md in one shell, and compares their output with the page.

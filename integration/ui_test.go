@@ -10,11 +10,11 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/lab"
-	"github.com/shoalnet/shoal/ui/uitest"
+	"github.com/shoalnet/shoal/internal/feature/ui/uitest"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
-// TestPage uses the page in Chromium, on a cluster with faults: see ui/web/test/lab.mjs.
+// TestPage uses the page in Chromium, on a cluster with faults: see internal/feature/ui/web/test/lab.mjs.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	s := own(t, "itpage", lab.Options{Nodes: 5, AgentArgs: []string{"--ui-addr", ":9948"}})
@@ -26,7 +26,7 @@ func TestPage(t *testing.T) {
 	s.browse("lab.mjs", manager)
 }
 
-// TestPageForUsers uses the page in each role: see ui/web/test/users.mjs.
+// TestPageForUsers uses the page in each role: see internal/feature/ui/web/test/users.mjs.
 func TestPageForUsers(t *testing.T) {
 	long(t)
 	t.Parallel()
@@ -51,7 +51,7 @@ volumes:
 	s.browse("users.mjs", s.Nodes()[0], config)
 }
 
-// browse runs a script of ui/web/test on node1, with the page that a manager serves.
+// browse runs a script of internal/feature/ui/web/test on node1, with the page that a manager serves.
 func (s site) browse(script string, manager lab.Node, env ...string) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), 6*time.Minute)

@@ -11,9 +11,9 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 
-	"github.com/shoalnet/shoal/fastpath/tc"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/plane/fastpath/tc"
 )
 
 // testAddressOnLoopback: nodes have their address on lo, like hosts that are routed by BGP. The

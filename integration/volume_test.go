@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // boxWith makes an image of busybox with further files and volumes.

@@ -1,7 +1,7 @@
 package integration
 
 import (
-	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/internal/runtime/cgroup"
 	"github.com/shoalnet/shoal/spec"
 )
 

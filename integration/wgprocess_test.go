@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
-	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
+	"github.com/shoalnet/shoal/internal/plane/wireguard"
 )
 
 // wireGuardProcess waits until a node has one process of WireGuard, and returns its ID. It must be another than not.
 func (s site) wireGuardProcess(n lab.Node, not int) (pid int) {
 	s.Helper()
 	s.eventually(slow(20*time.Second), func() error {
-		pids, err := encryptionprocess.PIDs(n.Dir)
+		pids, err := wireguard.PIDs(n.Dir)
 		if err != nil || len(pids) != 1 || pids[0] == not {
 			return fmt.Errorf("the processes of WireGuard on %s are %v, want one other than %d: %w", n.Name, pids, not, err)
 		}
@@ -112,7 +112,7 @@ func TestWireGuardProcess(t *testing.T) {
 
 	s.ok("node2", "shoal leave --force")
 	s.eventually(slow(10*time.Second), func() error {
-		pids, err := encryptionprocess.PIDs(node2.Dir)
+		pids, err := wireguard.PIDs(node2.Dir)
 		if links := s.ok("node2", "ip -br link"); err != nil || len(pids) > 0 || strings.Contains(links, reserved.DevWireGuard) {
 			return fmt.Errorf("after leave there are the processes %v (%w) and the devices\n%s", pids, err, links)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // startWine makes a Windows in the laptop's home. Go needs ProcessPrng, which Wine has only since 8.15.

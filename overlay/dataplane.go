@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // Dataplane carries a State in a kernel, or pretends to.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

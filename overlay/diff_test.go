@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/internal/testkit/goldentest"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

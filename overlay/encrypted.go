@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/base/sorted"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/internal/testkit/filled"
 	"github.com/shoalnet/shoal/internal/testkit/goldentest"
-	"github.com/shoalnet/shoal/reconcile/objects"
 )
 
 func emptyAndFull[O Object]() [2]Object {

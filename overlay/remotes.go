@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

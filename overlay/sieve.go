@@ -1,6 +1,6 @@
 package overlay
 
-import "github.com/shoalnet/shoal/reconcile"
+import "github.com/shoalnet/shoal/internal/plane/reconcile"
 
 // sieve keeps the routes to other nodes' endpoints out of a diff while they are as wanted. States have these routes
 // in their bulk (objects.Set.AddBulk).

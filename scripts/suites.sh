@@ -104,7 +104,7 @@ suite_vet() { beside in_turn vet; }
 vet() {
   check gofmt formatted
   check vet plain nice -n 19 go vet ./...
-  check typescript nice -n 19 npm --prefix ui/web run --silent check
+  check typescript nice -n 19 npm --prefix internal/feature/ui/web run --silent check
 }
 formatted() { ! grep . <(git ls-files -co --exclude-standard '*.go' ':!*.pb.go' | xargs gofmt -l); }
 
@@ -140,7 +140,7 @@ suite_unit() { plain compile_units && plain units unit -short; }
 suite_race() {
   local sequential names
   sequential=$(unit_packages | while read -r dir; do
-    [[ ! $dir =~ ^\./(control/state|spec|stack|cmd/shoal)$ ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
+    [[ ! $dir =~ ^\./(internal/state|spec|internal/feature/stack|cmd/shoal)$ ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
   done)
   names=$(grep -ohE '^func Test\w+ForRaces' integration/*_test.go | cut -c6-)
   compile bin/race/shoal make -s bin/race/shoal && build_e2e && without=$sequential compile_units -race || return
@@ -153,7 +153,7 @@ suite_race() {
 suite_upgrade() {
   local dir names
   build_e2e || return
-  for dir in control/state integration; do
+  for dir in internal/state integration; do
     names=$(tests_calling 'versionstest.Need(t)' "$dir"/*_test.go | paste -sd' ')
     case $dir in
       integration) want=$names e2e upgrade "$(matching "$names")" -test.parallel 2;;
@@ -181,14 +181,15 @@ suite_unit-long() {
 # The web UI of a large cluster runs alone, because its browser has time limits. The race detector makes a list of
 # 50,000 tasks too slow for them, so it gets 10,000.
 large_page() {
-  want=TestBrowser uncached tests unit-long go_test ./ui '^TestBrowser$' -race
-  want=TestBrowser slow plain tests unit-long go_test ./ui '^TestBrowser$'
+  want=TestBrowser uncached tests unit-long go_test ./internal/feature/ui '^TestBrowser$' -race
+  want=TestBrowser slow plain tests unit-long go_test ./internal/feature/ui '^TestBrowser$'
 }
 
 units() { # LABEL [FLAG...]
   # Those that wait longest go first, else the last of them runs alone at the end.
-  local first='fastpath/tc ingress/nft control overlay/vxlan gossip control/state vip/nft runtime/process dns dataplane'
-  first+=' internal/feature/routes/server agent/internal/runner internal/api/client agent ui'
+  local first='internal/plane/fastpath/tc internal/plane/ingress/nft internal/control overlay/vxlan gossip internal/state'
+  first+=' vip/nft internal/runtime/process internal/plane/dns internal/plane/dataplane'
+  first+=' internal/feature/routes/server agent/internal/runner internal/api/client agent internal/feature/ui'
   local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
   blind=$(unit_packages | while read -r dir; do
@@ -409,7 +410,7 @@ boot() {
     script+=$(printf 'echo; echo vm-job %d; cd %q && %q -test.v=test2json -test.timeout %dm -test.run %q; ' $n \
       "$PWD/$dir" "$work/${dir//\//-}.guest" "$limit" "${names:+^(${names// /|})\$}${subtests:+/$subtests}")
   done
-  vm/run "${machine[@]}" --steady --timeout $((60 * limit + 60)) -- env SHOAL_TEST_STRICT=1 SHOAL_TEST_VM=1 \
+  scripts/vm/run "${machine[@]}" --steady --timeout $((60 * limit + 60)) -- env SHOAL_TEST_STRICT=1 SHOAL_TEST_VM=1 \
     SHOAL_BIN="$SHOAL_BIN" SHOAL_TEST_LONG="${SHOAL_TEST_LONG:-}" SHOAL_SEED="${SHOAL_SEED:-}" RAPID_SEED="$RAPID_SEED" \
     bash -c "$script" 2>&1
 }

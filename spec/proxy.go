@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 // LevelRoutes is the feature level of routes.

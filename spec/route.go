@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 // The TCP ports at which the proxy serves routes.

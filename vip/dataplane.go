@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // Table is the name of the nftables table that a Dataplane has in a network's

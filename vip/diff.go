@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sorted"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 )
 
 // SetNetwork makes the part of a namespace that all its servers share as Want

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/vip"
 )
 

@@ -13,13 +13,13 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/cnicmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/labcmd"
 	_ "github.com/shoalnet/shoal/cmd/shoal/internal/linux/taskhelper" // runs shims before main
-	"github.com/shoalnet/shoal/cni"
-	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
+	"github.com/shoalnet/shoal/internal/feature/cni"
 	mesh "github.com/shoalnet/shoal/internal/feature/mesh/process"
 	names "github.com/shoalnet/shoal/internal/feature/names/process"
 	proxy "github.com/shoalnet/shoal/internal/feature/routes/process"
-	"github.com/shoalnet/shoal/runtime/attached"
-	"github.com/shoalnet/shoal/runtime/container"
+	"github.com/shoalnet/shoal/internal/plane/wireguard"
+	"github.com/shoalnet/shoal/internal/runtime/attached"
+	"github.com/shoalnet/shoal/internal/runtime/container"
 )
 
 // runHelper ends the process if it was started as a helper of the agent, or as a CNI plugin.
@@ -40,7 +40,7 @@ func runHelper() {
 	if handled, code := mesh.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
-	if handled, code := encryptionprocess.Dispatch(os.Args); handled {
+	if handled, code := wireguard.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	socket := cmp.Or(os.Getenv("SHOAL_SOCKET"), cli.DefaultSocket)

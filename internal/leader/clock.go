@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // Headers of answers.

@@ -6,7 +6,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // Store is the managers' replicated state.

@@ -1,7 +1,7 @@
 package leader
 
 import (
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // Pick lists all objects, or those that refs name.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // began is when the monotonic clock of readClocks was 0.

@@ -9,8 +9,8 @@ import (
 	"net/netip"
 	"sync"
 
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
 )
 
 // Errors of the Fake, after the kernel's.

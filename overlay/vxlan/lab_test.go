@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/plane/wireguard"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/overlay"
@@ -23,7 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if handled, code := encryptionprocess.Dispatch(os.Args); handled {
+	if handled, code := wireguard.Dispatch(os.Args); handled {
 		os.Exit(code)
 	}
 	leaktest.Main(m)

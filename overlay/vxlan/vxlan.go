@@ -50,8 +50,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
 )
 
 // Config of a Dataplane.
@@ -64,7 +64,7 @@ type Config struct {
 	// Notices tell what changed since it was read. nil: everything is read in
 	// every Observe.
 	Notices *nl.Notices
-	// FastPath: devices of networks and egress links get a clsact qdisc, for the filters of package fastpath/tc.
+	// FastPath: devices of networks and egress links get a clsact qdisc, for the filters of package internal/plane/fastpath/tc.
 	FastPath bool
 	// KeepNAT lets open connections survive 'nft flush ruleset' on the host. That takes a table which only this
 	// Dataplane can remove, as Close does.

@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/plane/wireguard"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -61,13 +61,13 @@ func (d *Dataplane) ProbeWireGuard() error {
 		err := ProbeWireGuard()
 		d.wg.lacking.Store(errors.Is(err, errNoWireGuard))
 		return err
-	}, encryptionprocess.Installed)
+	}, wireguard.Installed)
 }
 
 // WireGuardInstalled is the function of that name for the kinds of WireGuard that the Config allows. It may be called
 // from any goroutine.
 func (d *Dataplane) WireGuardInstalled() error {
-	return d.eitherKind(WireGuardInstalled, encryptionprocess.Installed)
+	return d.eitherKind(WireGuardInstalled, wireguard.Installed)
 }
 
 // WireGuardKind returns the kind of the newest device, or else the kind that the first will have. It may be called from
@@ -83,12 +83,12 @@ func (d *Dataplane) WireGuardKind() string {
 }
 
 // process returns what controls the process of a TUN device.
-func (d *Dataplane) process(dev string) *encryptionprocess.Device {
+func (d *Dataplane) process(dev string) *wireguard.Device {
 	if d.wg.processes[dev] == nil {
 		if d.wg.processes == nil {
-			d.wg.processes = map[string]*encryptionprocess.Device{}
+			d.wg.processes = map[string]*wireguard.Device{}
 		}
-		d.wg.processes[dev] = encryptionprocess.New(d.cfg.WireGuardDir, d.cfg.HostNetns, dev)
+		d.wg.processes[dev] = wireguard.New(d.cfg.WireGuardDir, d.cfg.HostNetns, dev)
 	}
 	return d.wg.processes[dev]
 }
@@ -96,7 +96,7 @@ func (d *Dataplane) process(dev string) *encryptionprocess.Device {
 // readProcess returns the state of a TUN device's process, and what is wrong with that. While no process answers, the
 // state has only the key and the port that the next one gets, so that the other nodes keep this one as their peer.
 func (d *Dataplane) readProcess(l netlink.Link, generation uint64, wantedPort int) (dev *wgtypes.Device, fault string) {
-	var is *encryptionprocess.State
+	var is *wireguard.State
 	if d.cfg.WireGuardDir != "" {
 		is = d.process(l.Attrs().Name).Read()
 	}
@@ -116,7 +116,7 @@ func (d *Dataplane) readProcess(l netlink.Link, generation uint64, wantedPort in
 // makeTUN makes the device of WireGuard in userspace. Like the kernel's, it sends no packets of its own.
 func (d *Dataplane) makeTUN(s *space, name string) error {
 	err := d.do("", func() error {
-		if err := encryptionprocess.Create(name); err != nil {
+		if err := wireguard.Create(name); err != nil {
 			return err
 		}
 		if err := nl.SetSysctl("net.ipv6.conf."+name+".addr_gen_mode", "1"); !errors.Is(err, fs.ErrNotExist) {

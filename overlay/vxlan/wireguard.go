@@ -21,9 +21,9 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	encryptionprocess "github.com/shoalnet/shoal/internal/feature/encryption/process"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/plane/wireguard"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -94,9 +94,9 @@ type wireGuard struct {
 	unheard    atomic.Pointer[[]netip.Addr]
 	handshakes handshakes
 
-	processes map[string]*encryptionprocess.Device // of the TUN devices, by name
-	kind      atomic.Value                         // string: of the newest device, as last seen
-	lacking   atomic.Bool                          // the last probe found no WireGuard in the kernel
+	processes map[string]*wireguard.Device // of the TUN devices, by name
+	kind      atomic.Value                 // string: of the newest device, as last seen
+	lacking   atomic.Bool                  // the last probe found no WireGuard in the kernel
 }
 
 // Unheard returns the addresses, inside of WireGuard, of nodes that this one exchanges packets

@@ -27,7 +27,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/proc"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/internal/kern"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/vip/viptest"
 )
 
-// needIPVS skips the test outside of the VM (vm/run), whose kernel is known to
+// needIPVS skips the test outside of the VM (scripts/vm/run), whose kernel is known to
 // have IPVS: there, its absence is a failure.
 func needIPVS(t *testing.T) {
 	t.Helper()

@@ -101,7 +101,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/internal/kern"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 )

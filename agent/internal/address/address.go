@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // maxTracedPorts bounds the published ports that doctor traces, in all and of one service or task.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/node/doctor"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Conntrack checks that the node's namespaces have room for more connections.

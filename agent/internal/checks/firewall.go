@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/ingress"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/plane/ingress"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Firewall checks that the host's firewalls don't block Shoal. Each of its functions may be nil.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/shoalnet/shoal/internal/node/doctor"
-	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/internal/runtime/cgroup"
 )
 
 // Limits checks that the machine has the control groups for the limits of tasks.

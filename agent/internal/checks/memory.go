@@ -9,7 +9,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/shoalnet/shoal/internal/node/doctor"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -10,10 +10,10 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // outputFindings reports a rule that keeps the host's own packets from the egress links. These have link-local

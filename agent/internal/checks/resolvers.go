@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 )
 
 // Resolvers checks that the resolvers for names outside of the cluster answer.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/runtime/volume"
 )
 
 func TestVolumeDisks(t *testing.T) {

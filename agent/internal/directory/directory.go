@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 )
 

@@ -14,7 +14,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/plane/ingress"
 	"github.com/shoalnet/shoal/spec"
 )
 

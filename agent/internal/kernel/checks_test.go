@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 func TestUpToDateNeedsAPass(t *testing.T) {

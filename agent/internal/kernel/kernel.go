@@ -4,7 +4,7 @@ package kernel
 import (
 	"context"
 
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
 	"github.com/shoalnet/shoal/overlay"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/ingress"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/metrics"
+	"github.com/shoalnet/shoal/internal/plane/ingress"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"

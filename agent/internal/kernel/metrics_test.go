@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/feature/multicast"
+	"github.com/shoalnet/shoal/internal/plane/multicast"
 	"github.com/shoalnet/shoal/spec"
 )
 

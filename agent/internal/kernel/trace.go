@@ -5,8 +5,8 @@ import (
 	"net/netip"
 
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // TraceNode describes this node's namespaces, and the other nodes.

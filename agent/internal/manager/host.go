@@ -15,8 +15,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/control"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/metrics"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // Leader returns the ID of the managers' leader as far as this node knows.

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

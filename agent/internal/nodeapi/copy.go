@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // Copy moves files between a task and an archive. That it can't is said by a message: the

@@ -16,14 +16,14 @@ import (
 
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
-	"github.com/shoalnet/shoal/peer"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }

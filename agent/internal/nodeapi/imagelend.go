@@ -9,10 +9,10 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

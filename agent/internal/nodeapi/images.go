@@ -19,8 +19,8 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/runtime"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

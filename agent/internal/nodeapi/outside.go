@@ -3,8 +3,8 @@ package nodeapi
 import (
 	"net/http"
 
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // ServesOutside reports whether a node that is in no cluster serves a call. These calls need only the fields Self,

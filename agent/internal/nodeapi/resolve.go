@@ -10,7 +10,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 	"github.com/shoalnet/shoal/spec"
 )
 

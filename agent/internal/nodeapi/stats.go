@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/runtime/cgroup"
+	"github.com/shoalnet/shoal/internal/runtime/cgroup"
 )
 
 // Stats counts what the node's tasks have sent and received, or what its rules dropped.

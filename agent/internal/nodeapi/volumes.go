@@ -17,8 +17,8 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/backup"
 	"github.com/shoalnet/shoal/internal/node/apierr"
-	"github.com/shoalnet/shoal/runtime"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/backup"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

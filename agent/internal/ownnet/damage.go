@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Check reports what tasks have done to the network namespaces that they own. examiner may be nil.

@@ -3,8 +3,8 @@ package ownnet
 import (
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Places describes a node's namespaces.

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Wires lists the addresses that a node has handed over to its tasks. places are the node's namespaces.

@@ -9,9 +9,9 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
+	"github.com/shoalnet/shoal/internal/model/distance"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/net/ipv6"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // echoAfter is how long present waits for a connection before it asks for an echo. The socket for

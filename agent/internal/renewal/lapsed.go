@@ -10,7 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // LapsedManagers is Managers for a worker whose certificate has lapsed. No ordinary connection accepts that, so it

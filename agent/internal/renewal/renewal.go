@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/wake"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

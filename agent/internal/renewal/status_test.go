@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

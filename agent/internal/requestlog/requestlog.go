@@ -14,8 +14,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/feature/requests"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/feature/requests"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/spec"
 )
 

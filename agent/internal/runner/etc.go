@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

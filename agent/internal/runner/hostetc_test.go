@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // ResetConnections resets the tasks' connections to some addresses, which are listed by network ID. It spares a task's

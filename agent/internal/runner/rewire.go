@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

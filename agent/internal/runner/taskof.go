@@ -3,7 +3,7 @@ package runner
 import (
 	"encoding/json"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

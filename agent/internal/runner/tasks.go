@@ -21,9 +21,9 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/agent/internal/journal"
 	"github.com/shoalnet/shoal/agent/internal/ownnet"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/feature/trace"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/trace"
 )
 
 // Bounds of the steps of a task's life. Each is a bound on waiting for others,

@@ -20,10 +20,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/feature/names"
+	"github.com/shoalnet/shoal/internal/plane/dns"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/leaktest"
-	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

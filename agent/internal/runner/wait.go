@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // told waits until the nodes that may connect to the task know what was published of it.

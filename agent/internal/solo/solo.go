@@ -14,7 +14,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/model/calls"
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/spec"
 )

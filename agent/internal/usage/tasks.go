@@ -7,7 +7,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/metrics"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/control"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/spec"

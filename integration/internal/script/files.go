@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
-	"github.com/shoalnet/shoal/runtime/volume"
 )
 
 // madeUpName matches the name that a volume gets if its user has given none.

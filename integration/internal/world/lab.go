@@ -16,9 +16,9 @@ import (
 
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
-	"github.com/shoalnet/shoal/lab"
 )
 
 var appProgram = sync.OnceValues(func() ([]byte, error) {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/clockstep"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // This file leaves the machines of a lab half-dead.

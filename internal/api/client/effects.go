@@ -7,7 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/model/calls"
 )
 
 // noteEffects notes each successful change in its call's context, so that a command that fails later can say so.

@@ -10,8 +10,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/levels"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // All tries of a change have the same ID. The managers carry out the first that reaches them, and give the others its

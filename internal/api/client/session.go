@@ -18,8 +18,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -19,7 +19,7 @@ func TestNoNumbersElsewhere(t *testing.T) {
 		t.Fatal("the pattern finds nothing")
 	}
 	root := os.DirFS("../../..")
-	skipped := []string{".git", "bin", "integration", "internal/testkit", "internal/tools", "tmp", "ui/web"}
+	skipped := []string{".git", "bin", "integration", "internal/testkit", "internal/tools", "tmp", "internal/feature/ui/web"}
 	err := fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && slices.Contains(skipped, path) {
 			return fs.SkipDir

@@ -37,7 +37,7 @@ var pointers = []string{`": 'shoal "`, "'shoal %s update'", "--dns-provider "}
 // TestNoAdviceInTexts wants each command that is proposed for an object, and changes it, to be a value of this package.
 func TestNoAdviceInTexts(t *testing.T) {
 	const root = "../../.."
-	skipped := []string{"bin", "integration", "internal/diagnosis/advice", "internal/testkit", "internal/tools", "lab", "tmp", "ui/web"}
+	skipped := []string{"bin", "integration", "internal/diagnosis/advice", "internal/testkit", "internal/tools", "internal/lab", "tmp", "internal/feature/ui/web"}
 	files := 0
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch name := strings.TrimPrefix(path, root+"/"); {

@@ -5,10 +5,8 @@
 //   - onnode: counts the requests and connections of both versions
 //   - onleader: adds the counts up, and promotes or rolls back
 //
-// Elsewhere: spec/canary.go, api/canary.go, control/state/canary.go, control/state/canaryplan.go, vip/canary.go,
+// Elsewhere: spec/canary.go, api/canary.go, internal/state/canary.go, internal/state/canaryplan.go, vip/canary.go,
 // integration/canary_test.go.
-//
-// Feature level: 11 and 23.
 //
 // Manual: docs/guides/canaries.md.
 package canary

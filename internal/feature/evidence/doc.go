@@ -9,9 +9,7 @@
 //   - host: the eBPF programs, conntrack as their substitute, and the sockets of a trace
 //   - onnode: keeps the node's record, decides when the tap runs, and serves the API, doctor and the metrics
 //
-// Elsewhere: trace/evidence*.go, integration/evidence*_test.go.
-//
-// Feature level: none.
+// Elsewhere: internal/feature/trace/evidence*.go, integration/evidence*_test.go.
 //
 // Manual: docs/operate/troubleshooting.md, docs/design/evidence.md.
 package evidence

@@ -3,15 +3,12 @@
 // # Map
 //
 //   - election: decides which node holds an address; pure
-//   - announce: addresses on devices, and frames of ARP and NDP: state and diff
-//   - announce/host: the same with netlink and packet sockets
 //   - onnode: runs the elections, and does what they ask
 //   - onleader: answers the calls, and knows the holders
 //
-// Elsewhere: spec/address.go, api/address.go, control/state/address.go, ingress/nft/floating.go,
+// Elsewhere: internal/plane/announce,
+// spec/address.go, api/address.go, internal/state/address.go, internal/plane/ingress/nft/floating.go,
 // cmd/shoal/internal/addresscmd, integration/holder_test.go.
-//
-// Feature level: 11 and 23.
 //
 // Manual: docs/guides/floating-addresses.md.
 package floating

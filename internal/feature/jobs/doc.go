@@ -4,10 +4,8 @@
 //
 //   - onleader: starts the runs, notes their results, and exports the metrics of jobs
 //
-// Elsewhere: spec/schedule.go, api/schedule.go, control/state/jobruns.go, docker/schedule.go, stack/schedule.go,
+// Elsewhere: spec/schedule.go, api/schedule.go, internal/state/jobruns.go, internal/feature/docker/schedule.go, internal/feature/stack/schedule.go,
 // internal/api/client/jobs.go, integration/schedule_test.go.
-//
-// Feature level: 28.
 //
 // Manual: docs/guides/jobs.md.
 package jobs

@@ -18,14 +18,12 @@
 //
 //   - process: the mesh's process, with its device and both kinds of WireGuard
 //   - udp: its UDP sockets
-//   - distance: the timers between distant nodes, and the estimate of a pair's round trip and loss
 //   - waytext: the words for ways, which node ls, doctor, trace and the page share
 //   - onnode: starts the process, tells it of the nodes, and moves a node into the mesh
 //   - onleader: turns the mesh on, and keeps the ways that nodes report
 //
-// Elsewhere: spec/mesh*.go, api/mesh.go, control/state/mesh.go, gossip/distances.go, lab/site.go, integration/mesh*_test.go.
-//
-// Feature level: 20; 23 for the isolation of hosts from tasks.
+// Elsewhere: internal/model/distance,
+// spec/mesh*.go, api/mesh.go, internal/state/mesh.go, gossip/distances.go, internal/lab/site.go, integration/mesh*_test.go.
 //
 // Manual: docs/guides/mesh.md.
 package mesh

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 	"github.com/shoalnet/shoal/spec"
 )
 

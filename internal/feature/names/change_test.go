@@ -12,7 +12,7 @@ import (
 	mdns "github.com/miekg/dns"
 	"pgregory.net/rapid"
 
-	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,10 +8,8 @@
 //   - process: the name server's process
 //   - onnode: starts, adopts or replaces the process, and sends it what has changed
 //
-// Elsewhere: dns, spec/dns.go, spec/namescope.go, control/state/names.go, control/state/namescope.go,
-// control/state/resting.go, integration/names_test.go.
-//
-// Feature level: 15 and 16.
+// Elsewhere: internal/plane/dns, spec/dns.go, spec/namescope.go, internal/state/names.go, internal/state/namescope.go,
+// internal/state/resting.go, integration/names_test.go.
 //
 // Manual: docs/guides/dns.md.
 package names

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 	"github.com/shoalnet/shoal/internal/testkit/filled"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/shoalnet/shoal/dns"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 )
 
 // Task is a [dns.Asker] as a plain value.

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/shoalnet/shoal/fastpath"
+	"github.com/shoalnet/shoal/internal/plane/fastpath"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // Observed is what a node's kernel has.

@@ -10,9 +10,7 @@
 //   - host: the hub, its programs, and the sockets of outer connections
 //   - onnode: opens, accepts, watches and ends outer connections
 //
-// Elsewhere: fastpath/tc/plain.go, internal/kernel/reserved/plaintcp.go, integration/plaintcp_test.go.
-//
-// Feature level: 23.
+// Elsewhere: internal/plane/fastpath/tc/plain.go, internal/kernel/reserved/plaintcp.go, integration/plaintcp_test.go.
 //
 // Manual: docs/guides/plain-tcp.md.
 package plaintcp

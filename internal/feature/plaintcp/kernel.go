@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // Limits of a node.

@@ -2,8 +2,6 @@
 //
 // # Map
 //
-//   - routeopt: reads and writes the options of a route
-//   - routing: selects the route of a request, and its guards, for the proxy and for trace
 //   - htpasswd: the users of basic auth
 //   - certpem: reads and checks certificates
 //   - certpem/certpemtest: makes certificates for tests
@@ -21,11 +19,10 @@
 //   - onleader/routecerts: orders, renews and hands out certificates; the only importer of acmez
 //   - onleader/dnschallenge: sets the records of DNS challenges, and waits for them
 //
-// Elsewhere: spec/route.go, spec/proxy.go, spec/issuer.go, spec/certificate.go, api/route.go, control/state/route*.go,
-// control/state/proxy.go, control/state/certificate.go, ingress/routes.go, dataplane/proxy.go, cmd/shoal/internal/routecmd,
+// Elsewhere: internal/model/routeopt, internal/model/routing,
+// spec/route.go, spec/proxy.go, spec/issuer.go, spec/certificate.go, api/route.go, internal/state/route*.go,
+// internal/state/proxy.go, internal/state/certificate.go, internal/plane/ingress/routes.go, internal/plane/dataplane/proxy.go, cmd/shoal/internal/routecmd,
 // integration/proxy*_test.go, integration/route*_test.go.
-//
-// Feature level: 11, 17, 23, 26 and 27.
 //
 // Manual: docs/guides/routes.md, docs/reference/route-options.md, docs/guides/traefik.md.
 package routes

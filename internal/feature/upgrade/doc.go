@@ -2,13 +2,11 @@
 //
 // # Map
 //
-//   - earlier: what they keep
 //   - outlook: what shoal upgrade check lists
 //
-// Elsewhere: internal/base/levels, spec/rules.go, control/level.go, control/state/earlier.go, control/state/level.go,
+// Elsewhere: internal/model/earlier,
+// internal/base/levels, spec/rules.go, internal/control/level.go, internal/state/earlier.go, internal/state/level.go,
 // cmd/shoal/internal/upgradecmd, integration/internal/released.
-//
-// Feature level: 22.
 //
 // Manual: docs/operate/upgrade.md.
 package upgrade

@@ -3,9 +3,7 @@
 // # Map
 //
 //   - treesync: copies a directory tree in rounds that send only the changed blocks
-//   - inodeflags: the flags of chattr, and the removal of files that they protect
 //   - volumehome: chooses the node for a command that names a volume
-//   - taskvolumes: decides which volumes a container gets, and which of them go with it
 //   - onnode/mover: reports a node's volumes, does its part of a move, and gets images before a stop
 //   - onnode/backup: exports a volume as it is at one moment
 //   - onnode/plugins: reports a node's volume plugins
@@ -14,14 +12,13 @@
 //   - onleader: takes the nodes' lists, and hands out the steps of moves
 //   - onleader/leases: grants leases, and ends those that have run out
 //
-// Elsewhere: spec/volume*.go, spec/storage.go, spec/writer.go, control/state/volume*.go, control/state/storage.go,
-// control/state/writers*.go, runtime/volume,
+// Elsewhere: internal/runtime/taskvolumes,
+// spec/volume*.go, spec/storage.go, spec/writer.go, internal/state/volume*.go, internal/state/storage.go,
+// internal/state/writers*.go, internal/runtime/volume,
 // cmd/shoal/internal/volumecmd, integration/volume*_test.go, integration/data*_test.go.
 //
-// In control/state, start with volumes.go. pickFor in volumeplace.go decides which nodes may take a replica with data.
+// In internal/state, start with volumes.go. pickFor in volumeplace.go decides which nodes may take a replica with data.
 // The filter "data" in filters.go only applies that decision.
-//
-// Feature level: 8, 10, 14, 22 and 30.
 //
 // Manual: docs/guides/volumes.md, docs/operate/backup.md.
 package volumes

@@ -4,7 +4,7 @@ package reserved
 // only while one of the node's networks has a service with backends.
 const TableBackends = "-backends"
 
-// Chains of package internal/feature/backends/nft.
+// Chains of package internal/plane/backends/nft.
 var (
 	ToBackend = Hook{Host, TableBackends, "prerouting", NAT, Prerouting, -107,
 		"sends connections to a stand-in address to its server outside of the cluster"}

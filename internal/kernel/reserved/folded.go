@@ -2,7 +2,7 @@ package reserved
 
 import "net/netip"
 
-// Folded has the addresses of the packets that package fastpath/tc folds. They are multicast addresses, so an IP stack
+// Folded has the addresses of the packets that package internal/plane/fastpath/tc folds. They are multicast addresses, so an IP stack
 // drops such a packet for its source, without forwarding or answering it (RFC 4291, section 2.7).
 var Folded = netip.MustParsePrefix("ff53::/16")
 

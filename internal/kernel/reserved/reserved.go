@@ -74,7 +74,7 @@ var (
 	Asked    = Hook{Task, TableTask, "asked", Filter, Input, 0, "remembers clients that send UDP by a network without the default route (on a LAN)"}
 	Answered = Hook{Task, TableTask, "answers", Route, Output, -350, "gives the answers to these clients the address that they have asked, and so its route"}
 
-	// Package policy/nft.
+	// Package internal/plane/policy/nft.
 	Policy = Hook{Network, TablePolicy, "policy", Filter, Prerouting, -90, "refuses connections that no rule of their services allows, after NAT"}
 
 	// No packet of an encrypted network is left to depend on a route alone.
@@ -100,7 +100,7 @@ var (
 
 	CountRefused = Hook{Network, TableVIP, "count-refused", Filter, Input, 150, "counts connections to a virtual IP without replicas, after IPVS"}
 
-	// Package ingress/nft.
+	// Package internal/plane/ingress/nft.
 	Loopback  = Hook{Host, TablePublish, "loopback", Filter, Prerouting, -300, "drops packets from tasks to 127.0.0.0/8; marks the answers of virtual IPs for reverse path filters"}
 	Publish   = Hook{Host, TablePublish, "prerouting", NAT, Prerouting, -105, "sends published ports to their virtual IP, before Docker's and firewalld's rules"}
 	PublishUs = Hook{Host, TablePublish, "output", NAT, Output, -105, "the same for the node's own programs"}
@@ -122,7 +122,7 @@ var (
 	SourcePortsOut = Hook{Network, TableIngress, "source-ports", NAT, Postrouting, 96, "keeps packets to the outside off the ports of modes local and host"}
 )
 
-// Chains of package ingress/nft that exist only in a cluster with floating addresses.
+// Chains of package internal/plane/ingress/nft that exist only in a cluster with floating addresses.
 var (
 	Witness = Hook{Host, TablePublish, "witness", Filter, Prerouting, -310,
 		"remembers another node's connections at floating addresses"}
@@ -207,7 +207,7 @@ const (
 	DevRoutedEnd = "shroute-end"
 )
 
-// The eBPF programs of package fastpath/tc.
+// The eBPF programs of package internal/plane/fastpath/tc.
 const (
 	FastPath         = "shoal-fast" // and a digest: name of its filters
 	FastPathPriority = 1

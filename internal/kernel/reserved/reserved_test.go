@@ -46,7 +46,7 @@ func TestNothingElse(t *testing.T) {
 	numbers := []string{"Priority", "Prio", "Protocol", "Table", "Mark"}
 	files := 0
 	parts, _ := fs.Glob(os.DirFS(repo), "internal/feature/*/onnode")
-	for _, dir := range append(parts, []string{"overlay", "vip", "ingress", "dataplane", "agent", "trace", "internal/node", "internal/kernel/nft", "internal/kernel/nl", "internal/diagnosis/walk"}...) {
+	for _, dir := range append(parts, []string{"overlay", "vip", "internal/plane/ingress", "internal/plane/dataplane", "agent", "internal/feature/trace", "internal/node", "internal/kernel/nft", "internal/kernel/nl", "internal/feature/trace/walk"}...) {
 		err := filepath.WalkDir(repo+dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "test/") {
 				return err

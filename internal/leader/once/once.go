@@ -12,11 +12,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // A Call is one try of a call that changes something. A nil Call is any other call.

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
-	"github.com/shoalnet/shoal/peer"
 )
 
 const remove = "/shoal.v1.Control/RemoveService"

@@ -4,10 +4,10 @@ package assignment
 import (
 	"time"
 
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
+	"github.com/shoalnet/shoal/internal/model/distance"
+	"github.com/shoalnet/shoal/internal/model/pace"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -38,7 +38,7 @@ func (a *Assignment) Known() bool { return a.Plane().Known() }
 // ReportEvery returns the time between reports without news.
 func (a *Assignment) ReportEvery() time.Duration {
 	if a != nil && a.Large {
-		return ReportInterval * control.ReportPace(len(a.Nodes))
+		return ReportInterval * pace.Reports(len(a.Nodes))
 	}
 	return ReportInterval
 }

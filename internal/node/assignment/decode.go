@@ -6,8 +6,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/model/pace"
 	"github.com/shoalnet/shoal/internal/node/apierr"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -96,7 +96,7 @@ func (s *Stream) follow(ctx context.Context, resume bool) error {
 		rest := time.Duration(min(max(msg.GetRestMs(), 0), restMost.Milliseconds())) * time.Millisecond
 		s.Answered(rest)
 		now, _ := s.Latest()
-		silent.Reset(rest + s.Stretch(streamSilence*control.StreamPace(msg.Large || msg.Unchanged && now.IsLarge())))
+		silent.Reset(rest + s.Stretch(streamSilence*pace.Stream(msg.Large || msg.Unchanged && now.IsLarge())))
 		if first {
 			s.endWithLeader(ctx, cancel)
 			s.Opened()

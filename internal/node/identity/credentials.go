@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // TestLoadCredentials: what a node is to show is told from what another's, an old

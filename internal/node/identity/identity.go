@@ -7,9 +7,9 @@ import (
 	"net/netip"
 	"path/filepath"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/node/checksum"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // Identity is what a node must not forget: who it is and in which cluster. It

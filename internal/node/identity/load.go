@@ -9,11 +9,11 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/model/managerfiles"
 	"github.com/shoalnet/shoal/internal/node/checksum"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -201,7 +201,7 @@ func (id *Identity) fits(info peer.Info) int {
 
 // wasMember tells that there are files of a node in a cluster.
 func wasMember(dataDir string, spare Spare) bool {
-	for _, p := range []string{peer.Path(dataDir), durable.CopyOf(peer.Path(dataDir)), control.MarkPath(dataDir), spare.Path} {
+	for _, p := range []string{peer.Path(dataDir), durable.CopyOf(peer.Path(dataDir)), managerfiles.Mark(dataDir), spare.Path} {
 		if _, err := os.Lstat(p); err == nil {
 			return true
 		}

@@ -11,13 +11,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/control"
+	"github.com/shoalnet/shoal/internal/model/managerfiles"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/cache"
 	"github.com/shoalnet/shoal/internal/node/identity"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -180,7 +181,7 @@ func TestIdentityOfBefore(t *testing.T) {
 	if id, err := load(dir, ""); err != nil || !reflect.DeepEqual(id, want) || !identity.SameFiles(identity.Path(dir), durable.CopyOf(identity.Path(dir))) {
 		t.Errorf("%+v, %v", id, err)
 	}
-	if err := errors.Join(os.RemoveAll(filepath.Join(dir, "copy")), os.Remove(identity.Path(dir)), os.Remove(peer.Path(dir)), os.WriteFile(control.MarkPath(dir), []byte("{}"), 0o600)); err != nil {
+	if err := errors.Join(os.RemoveAll(filepath.Join(dir, "copy")), os.Remove(identity.Path(dir)), os.Remove(peer.Path(dir)), os.WriteFile(managerfiles.Mark(dir), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	var e *identity.LostError

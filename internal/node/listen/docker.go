@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/api/access"
 )
 
 // connKeeper is a handler that keeps something for each connection.

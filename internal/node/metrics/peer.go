@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/shoalnet/shoal/peer"
+import "github.com/shoalnet/shoal/internal/peer"
 
 var (
 	descHandshakes = Desc("peer_handshakes_total", "Connections of nodes accepted.")

@@ -47,8 +47,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/chaos/workload"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // Options of Run.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/starve"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // fault is one that lasts.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/clockstep"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // This file has the faults that leave a machine half working.

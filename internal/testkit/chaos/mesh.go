@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // This file has the labs with the mesh, and their faults.

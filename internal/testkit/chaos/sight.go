@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/chaos/observer"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // This file is the observer's eyes. It asks from the clients' namespaces, and reads /proc. It gives Shoal no command.

@@ -15,16 +15,14 @@ const (
 
 // portable are the packages that the commands outside of linuxPackages may depend on. They build for macOS and Windows.
 var portable = []string{
-	"./api/...", "./client", "./docker", "./flows", "./peer", "./requests", "./spec", "./stack/...", "./trace", "./ui",
-	"./internal/api/...", "./internal/base/...", "./internal/kernel/machine", "./internal/kernel/reserved",
-	"./internal/diagnosis/advice", "./internal/diagnosis/cause/...", "./internal/diagnosis/findings",
-	"./internal/diagnosis/problems", "./internal/diagnosis/prose",
-	feature + "images/imagecheck", feature + "images/registryauth", feature + "mesh/distance", feature + "mesh/waytext",
-	feature + "routes/certpem", feature + "routes/htpasswd", feature + "routes/routeopt", feature + "routes/routing",
-	feature + "routes/traefik", feature + "upgrade/...", feature + "users/access", feature + "users/calls",
-	feature + "volumes/volumehome", feature + "jobs",
-	"./control/...", "./internal/leader/...", onLeader, feature + "backends", "./ipam", // for snapshots
-	feature + "evidence", feature + "multicast", "./reconcile/...", // for trace
+	"./api/...", "./client", "./spec", "./internal/api/...", "./internal/base/...", "./internal/model/...", "./internal/peer",
+	"./internal/kernel/machine", "./internal/kernel/reserved", "./internal/runtime/registryauth",
+	"./internal/diagnosis/advice", "./internal/diagnosis/cause/...", "./internal/diagnosis/findings", "./internal/diagnosis/prose",
+	feature + "docker", feature + "flows", feature + "requests", feature + "stack/...", feature + "ui", feature + "ui/problems",
+	feature + "images/imagecheck", feature + "mesh/waytext", feature + "routes/certpem", feature + "routes/htpasswd",
+	feature + "routes/traefik", feature + "upgrade/...", feature + "volumes/volumehome", feature + "jobs",
+	"./internal/control/...", "./internal/state", "./internal/leader/...", onLeader, "./internal/plane/backends", "./ipam", // for snapshots
+	feature + "trace", feature + "evidence", "./internal/plane/multicast", "./internal/plane/reconcile/...", // for trace
 }
 
 // TestCommands checks the layers of the command line, with the files that a build for Windows would use. What only

@@ -53,8 +53,8 @@ func TestBroken(t *testing.T) {
 		{"overlay", "spec", false},
 		{"overlay/vxlan", "vip", true},
 		{"cmd/shoal", "agent", false},
-		{"control/state", "control", true},
-		{"control", "control/state", false},
+		{"internal/state", "internal/control", true},
+		{"internal/control", "internal/state", false},
 		{"overlayer", "vip", false},
 		{"agent/internal/paths", "agent", true},
 		{"agent/internal/paths", "agent/internal/runner", true},
@@ -63,18 +63,25 @@ func TestBroken(t *testing.T) {
 		{"agent/internal/nodeapi", "agent/internal/manager", true},
 		{"internal/feature/lan/onnode", "internal/feature/mesh/onnode", true},
 		{"internal/feature/routes/onnode/proxy", "internal/feature/routes/onnode/certs", false},
-		{"internal/feature/lan/onnode", "internal/feature/lan/host", true},
+		{"internal/feature/lan/onnode", "internal/plane/lan/host", true},
 		{"internal/feature/lan/onnode", "internal/leader", true},
 		{"internal/feature/lan/onleader", "internal/feature/mesh/onleader", true},
-		{"internal/feature/lan/onleader", "control", true},
-		{"control", "internal/feature/lan/onleader", false},
+		{"internal/feature/lan/onleader", "internal/control", true},
+		{"internal/control", "internal/feature/lan/onleader", false},
 		{"internal/base/sleep", "internal/feature/mesh", true},
+		{"internal/node/listen", "internal/feature/users", true},
+		{"internal/api/client", "internal/feature/routes", true},
+		{"internal/leader", "internal/feature/users", true},
+		{"internal/diagnosis/findings", "internal/feature/trace", true},
+		{"overlay/vxlan", "internal/feature/encryption", true},
+		{"internal/state", "internal/runtime", true},
+		{"internal/feature/trace", "internal/diagnosis/findings", false},
 	} {
 		if got := len(Broken(Module+"/"+c.from, Module+"/"+c.to)) > 0; got != c.broken {
 			t.Errorf("Broken(%s, %s) = %v, want %v", c.from, c.to, got, c.broken)
 		}
 	}
-	if len(Broken(Module+"/agent", "github.com/miekg/dns")) != 1 || len(Broken(Module+"/dns", "github.com/miekg/dns")) != 0 {
+	if len(Broken(Module+"/agent", "github.com/miekg/dns")) != 1 || len(Broken(Module+"/internal/plane/dns", "github.com/miekg/dns")) != 0 {
 		t.Error("miekg/dns is dns's alone")
 	}
 }

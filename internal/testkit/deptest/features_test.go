@@ -1,7 +1,6 @@
 package deptest
 
 import (
-	"fmt"
 	"go/parser"
 	"go/token"
 	"io/fs"
@@ -13,33 +12,23 @@ import (
 	"testing"
 )
 
-const featureHeader = "| feature | what it does | feature level | manual |\n|---|---|---|---|\n"
+const top = "../../.."
 
-var (
-	mapEntry  = regexp.MustCompile(`(?m)^  - ([\w/]+): `)
-	firstLine = regexp.MustCompile(`^Package \w+ (.+?)\.(?: |$)`)
-)
+var mapEntry = regexp.MustCompile(`(?m)^  - ([\w/]+): `)
 
-// TestFeatures checks each feature's doc.go against the tree, and the table of features against these, or writes it.
+// TestFeatures checks each feature's doc.go against the tree.
 func TestFeatures(t *testing.T) {
 	dirs, err := filepath.Glob(filepath.Join(top, feature, "*"))
 	if err != nil || len(dirs) == 0 {
 		t.Fatalf("found no features: %v", err)
 	}
-	var rows []string
 	for _, dir := range dirs {
-		rows = append(rows, featureRow(t, dir))
+		checkMap(t, dir)
 	}
-	rewrite(t, featureHeader, func(old []string) []string {
-		if !slices.Equal(old, rows) && !*writeImports {
-			t.Error("the table of features in docs/design/packages.md is out of date: run 'make generate'")
-		}
-		return rows
-	})
 }
 
-// featureRow checks the map of a feature, and returns its row.
-func featureRow(t *testing.T, dir string) string {
+// checkMap checks that the map of a feature lists its packages, and names only files that exist.
+func checkMap(t *testing.T, dir string) {
 	t.Helper()
 	name := filepath.Base(dir)
 	f, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, "doc.go"), nil, parser.ParseComments)
@@ -68,22 +57,13 @@ func featureRow(t *testing.T, dir string) string {
 			t.Errorf("the map of feature %s names %s, which doesn't exist", name, pattern)
 		}
 	}
-	for i, page := range pages {
-		pages[i] = fmt.Sprintf("[%s](../%s)", filepath.Base(page), strings.TrimPrefix(page, "docs/"))
-	}
-	does := firstLine.FindStringSubmatch(strings.Join(strings.Fields(doc), " "))
-	if does == nil {
-		t.Fatalf("the doc.go of feature %s doesn't begin with what it does", name)
-	}
-	return fmt.Sprintf("| [`%s`](../../internal/feature/%[1]s/doc.go) | %s | %s | %s |",
-		name, does[1], paragraph("Feature level"), strings.Join(pages, ", "))
 }
 
 // packagesBelow returns the sorted folders below dir that have Go files.
 func packagesBelow(t *testing.T, dir string) (out []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Name() == "testdata" {
+		if err == nil && (d.Name() == "testdata" || d.Name() == "node_modules") {
 			return fs.SkipDir
 		}
 		if folder := filepath.Dir(path); folder != "." && filepath.Ext(path) == ".go" {

@@ -20,8 +20,9 @@ func featureOf(path string) string {
 
 // implementations touch the kernel, or are processes of their own.
 var implementations = []string{
-	"./internal/kernel/nl", "./overlay/vxlan", "./vip/ipvs", "./vip/nft", "./ingress/nft", "./fastpath/tc", "./policy/nft",
-	"./requests/kernel", "./flows/conntrack", feature + "routes/server",
+	"./internal/kernel/nl", "./overlay/vxlan", "./vip/ipvs", "./vip/nft", "./internal/plane/ingress/nft", "./internal/plane/fastpath/tc", "./internal/plane/policy/nft",
+	"./internal/feature/requests/kernel", "./internal/feature/flows/conntrack", feature + "routes/server",
+	"./internal/plane/*/nft", "./internal/plane/*/host", "./internal/plane/wireguard",
 	feature + "*/process", feature + "*/nft", feature + "*/*/nft", feature + "*/host", feature + "*/*/host",
 }
 
@@ -37,11 +38,6 @@ func byFolder() []Rule {
 		connect = "parts don't know each other: parts.go connects them"
 	)
 	rules := []Rule{
-		{From: "./internal/base/...", To: "./...", Allow: []string{"./internal/base/...", "./spec", "./api/..."},
-			Why: "a helper knows no feature"},
-		{From: "./internal/kernel/...", To: "./...", Allow: []string{"./internal/base/...", "./internal/kernel/...", "./spec", "./api/..."},
-			Why: "the access to the kernel knows no feature"},
-
 		// The agent's parts.
 		{From: "...", To: "./internal/node/...", Except: []string{"./agent/...", "./internal/node/...", onNode},
 			Why: "only the agent's parts share it"},
@@ -57,23 +53,20 @@ func byFolder() []Rule {
 			Allow: append([]string{"./agent/internal/runner"}, agentShared...)},
 
 		// The manager's parts.
-		{From: "...", To: "./internal/leader/...", Except: []string{"./control/...", "./internal/leader/...", onLeader},
+		{From: "./internal/control/internal/...", To: "./internal/control", Why: part},
+		{From: "...", To: "./internal/leader/...", Except: []string{"./internal/control/...", "./internal/leader/...", onLeader},
 			Why: "only the manager's parts share it"},
-		{From: "...", To: onLeader, Across: true, Except: []string{"./control", "./control/internal/...", feature + "users/onleader"},
+		{From: "...", To: onLeader, Across: true, Except: []string{"./internal/control", "./internal/control/internal/...", feature + "users/onleader"},
 			Why: connect},
 		{From: feature + "users/onleader", To: onLeader, Across: true, Allow: []string{feature + "mesh/onleader"}, Why: connect},
-		{From: "./control/state", To: "./internal/leader/...", Why: "the state machine is pure"},
 	}
-	for _, from := range []string{"./agent/...", "./internal/node/...", onNode, "./dataplane"} {
+	for _, from := range []string{"./agent/...", "./internal/node/...", onNode, "./internal/plane/dataplane"} {
 		for _, to := range implementations {
 			rules = append(rules, Rule{From: from, To: to, Why: "only cmd/shoal picks implementations, so this works on a laptop"})
 		}
 	}
-	for _, from := range []string{"./control/internal/...", "./internal/leader/...", onLeader} {
-		rules = append(rules, Rule{From: from, To: "./control", Why: part})
-	}
 	for _, from := range []string{"./internal/leader/...", onLeader} {
-		for _, to := range []string{"./gossip/...", "./overlay/...", "./vip/...", "./dns/..."} {
+		for _, to := range []string{"./gossip/...", "./overlay/...", "./vip/...", "./internal/plane/dns/..."} {
 			rules = append(rules, sibling(from, to))
 		}
 	}

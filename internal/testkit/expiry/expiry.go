@@ -9,9 +9,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/durable"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/control"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // Expire replaces the certificate in a data directory with one that ended ten days ago. The node's agent must not run.

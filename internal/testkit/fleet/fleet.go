@@ -19,8 +19,8 @@ import (
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // Node is one agent.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/viptest"

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -3,7 +3,7 @@
 //
 //	commit        the release's commit
 //	stories.zst   Raft logs of the stories in internal/tools/record/stories.txt
-//	tests.zst     Raft logs of the commands that the release's own tests of control/state apply
+//	tests.zst     Raft logs of the commands that the release's own tests of internal/state apply
 //	lab.zst       the Raft logs that are in lab.tar.zst
 //	lab.tar.zst   data directories and snapshot files, from the release's binary on a lab
 //

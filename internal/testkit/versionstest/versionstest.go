@@ -1,7 +1,7 @@
 // Package versionstest builds programs of an older Shoal, from its history, for tests of
 // what old and new builds make of each other. It builds each feature level from the commit in [Levels].
 //
-// TestOldestAndNewest of control/state compares the current build with the oldest build that has a level. Both apply
+// TestOldestAndNewest of internal/state compares the current build with the oldest build that has a level. Both apply
 // the same log, which contains every kind of command. Their state must be the same after each entry, and also after
 // each loads the other's snapshot. Builds of level 0 aren't compared: they skip log entries that they can't decode.
 //

@@ -17,7 +17,7 @@ import (
 var tree = os.DirFS("../../..")
 
 // notProduct matches the paths that may read messages: tests and tools, and the reader of older versions' messages.
-var notProduct = regexp.MustCompile(`^(\.\w.*|bench|integration|lab|vm|ui/web|internal/(testkit|tools|diagnosis/cause/oldtext))$|` +
+var notProduct = regexp.MustCompile(`^(\.\w.*|integration|internal/feature/ui/web|internal/(lab|testkit|tools|diagnosis/cause/oldtext))$|` +
 	`(test|testdata|_test\.go|\.pb\.go)$`)
 
 const advice = `decide by a cause instead: see "Add a cause" in docs/design/extending.md`
@@ -67,7 +67,7 @@ var inScript = regexp.MustCompile(strings.ReplaceAll(`MESSAGE\??\.(includes|star
 	"MESSAGE", `\b(message|error|reason|hint|verdict|warning|title|summary)`))
 
 func TestPageDecidesNotByWords(t *testing.T) {
-	names, err := fs.Glob(tree, "ui/web/src/*.ts*")
+	names, err := fs.Glob(tree, "internal/feature/ui/web/src/*.ts*")
 	if err != nil || len(names) == 0 {
 		t.Fatalf("no sources of the page: %v", err)
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // The ways of applications, beside wayDocker.
@@ -31,7 +31,7 @@ const (
 type apps struct {
 	*bench
 	programs
-	guest     bool // of vm/run: its kernel has IPVS, WireGuard and IPsec
+	guest     bool // of scripts/vm/run: its kernel has IPVS, WireGuard and IPsec
 	labs      []*lab.Lab
 	swarm     swarm
 	tunnels   tunnels

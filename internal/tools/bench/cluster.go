@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/proc"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // manyContainers are made on one node at once.

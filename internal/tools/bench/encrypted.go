@@ -24,10 +24,10 @@ func kernelTunnel(a, b tunnelEnd) error {
 	return nil
 }
 
-// measureCounts counts the instructions of encrypted packets. It needs a guest of 'vm/run --steady'.
+// measureCounts counts the instructions of encrypted packets. It needs a guest of 'scripts/vm/run --steady'.
 func (a *apps) measureCounts() error {
 	if !a.guest {
-		return errors.New("-apps counts needs a guest of 'vm/run --steady', and -data-path auto")
+		return errors.New("-apps counts needs a guest of 'scripts/vm/run --steady', and -data-path auto")
 	}
 	ways := a.only(wayWireGuard, wayEncrypted, wayMesh, wayIPsec)
 	streams, err := a.measure(a.rounds, ways, probe{[]string{"Gbit/s of one stream"}, a.stream})

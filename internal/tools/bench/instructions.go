@@ -19,7 +19,7 @@ const (
 	byOtherPort = "port at another node"
 )
 
-// instructions compares the work for a packet with that of a real Swarm. It needs a guest of 'vm/run --steady'.
+// instructions compares the work for a packet with that of a real Swarm. It needs a guest of 'scripts/vm/run --steady'.
 func (b *bench) instructions() (err error) {
 	say("lab up (%s)", b.dataPath)
 	var s swarm

@@ -16,10 +16,10 @@
 //	go run ./internal/tools/bench -multicast
 //	go run ./internal/tools/bench -routes
 //	go run ./internal/tools/bench -mesh traffic,pairs,idle,cluster
-//	vm/run --steady -- bin/bench -mesh kernel
-//	vm/run --steady -- bin/bench -apps programs,counts -data-path auto
-//	vm/run --steady -- bin/bench -instructions -data-path auto
-//	vm/run --steady --cables 4 -- bin/bench -virtio -data-path auto
+//	scripts/vm/run --steady -- bin/bench -mesh kernel
+//	scripts/vm/run --steady -- bin/bench -apps programs,counts -data-path auto
+//	scripts/vm/run --steady -- bin/bench -instructions -data-path auto
+//	scripts/vm/run --steady --cables 4 -- bin/bench -virtio -data-path auto
 //
 // It prints Markdown. 'make bench' puts it into docs/reference/performance.md, whose text is in
 // page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
@@ -76,8 +76,8 @@ func main() {
 	onlyEvidence := flag.Bool("evidence", false, "measure what it costs that trace and doctor see real packets")
 	onlyMulticast := flag.Bool("multicast", false, "measure multicast alone, beside a plain bridge")
 	onlyRoutes := flag.Bool("routes", false, "measure the proxy of routes alone, beside Traefik, Caddy and HAProxy")
-	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'vm/run --steady'")
-	onlyVirtio := flag.Bool("virtio", false, "measure streams over virtio-net cards, beside Docker's; in 'vm/run --steady --cables 4'")
+	onlyInstructions := flag.Bool("instructions", false, "count the instructions of virtual IPs and ports, beside a Swarm's; in 'scripts/vm/run --steady'")
+	onlyVirtio := flag.Bool("virtio", false, "measure streams over virtio-net cards, beside Docker's; in 'scripts/vm/run --steady --cables 4'")
 	meshParts := flag.String("mesh", "", "measure these parts of the mesh, beside plain WireGuard: traffic,pairs,idle,kernel")
 	launch := flag.String("launch-mesh", "", "for -mesh: start the mesh's process with its socket in this directory")
 	// The two ends of -names, each a process of its own.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	meshprocess "github.com/shoalnet/shoal/internal/feature/mesh/process"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/feature/mesh"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/spec"
 )
 

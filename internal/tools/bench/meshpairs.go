@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // pairSites is the number of NATs, each with one node.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // This file has the plain tunnels that the mesh is compared with.

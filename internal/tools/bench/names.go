@@ -20,9 +20,9 @@ import (
 	mdns "github.com/miekg/dns"
 	"golang.org/x/net/ipv4"
 
-	"github.com/shoalnet/shoal/dns"
-	"github.com/shoalnet/shoal/dns/dnstest"
 	"github.com/shoalnet/shoal/internal/kernel/proc"
+	"github.com/shoalnet/shoal/internal/plane/dns"
+	"github.com/shoalnet/shoal/internal/plane/dns/dnstest"
 )
 
 // names measures name servers by a UDP socket, with the table of 10,000

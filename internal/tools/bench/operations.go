@@ -13,7 +13,7 @@ import (
 const (
 	countSamples    = 41
 	countOperations = 4
-	// instruction is how long one takes by the clock of 'vm/run --steady'.
+	// instruction is how long one takes by the clock of 'scripts/vm/run --steady'.
 	instruction = 2 * time.Nanosecond
 	// countPort is where the server of these operations listens.
 	countPort = 85

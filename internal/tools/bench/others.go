@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // others makes what the overlay is compared with: VXLAN alone between two more machines on the underlay, which have

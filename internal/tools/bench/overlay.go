@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // Columns of the run overlay.

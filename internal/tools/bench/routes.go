@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/routes/process"
 	"github.com/shoalnet/shoal/internal/feature/routes/proxytest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 const (

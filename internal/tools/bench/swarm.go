@@ -107,7 +107,7 @@ func (s *swarm) stop() error {
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
-// startInGuest is start for a guest of vm/run. It makes the two machines.
+// startInGuest is start for a guest of scripts/vm/run. It makes the two machines.
 func (s *swarm) startInGuest(b *bench) error {
 	// The guest's root is no disk. Docker's virtual IPs hang unless new namespaces begin with forwarding on.
 	s.flags = "--storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs"

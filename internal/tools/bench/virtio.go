@@ -7,20 +7,20 @@ import (
 	"path/filepath"
 
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
-// Columns of the run over virtio-net. The cables of vm/run split large packets in one direction.
+// Columns of the run over virtio-net. The cables of scripts/vm/run split large packets in one direction.
 const (
 	virtioSplit = "split, as on a wire"
 	virtioWhole = "whole, as on one hypervisor"
 )
 
 // virtio compares streams over virtio-net cards with Docker's, and with the nodes' own. It needs a guest of
-// 'vm/run --steady --cables 4'.
+// 'scripts/vm/run --steady --cables 4'.
 func (b *bench) virtio() (err error) {
 	if !nltest.HasCards() {
-		return errors.New("-virtio needs the cards of 'vm/run --steady --cables 4'")
+		return errors.New("-virtio needs the cards of 'scripts/vm/run --steady --cables 4'")
 	}
 	say("lab up (%s)", b.dataPath)
 	var s swarm

@@ -63,7 +63,7 @@ func run(ctx context.Context, binary, listFile, textsFile string) error {
 		}
 		add(m.path, m.version, text)
 	}
-	version, text, err := preact(os.DirFS("ui"))
+	version, text, err := preact(os.DirFS("internal/feature/ui"))
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func preact(ui fs.FS) (version, text string, err error) {
 	v := regexp.MustCompile(`"preact": "(.+)"`).FindSubmatch(manifest)
 	t := regexp.MustCompile(`(?s)/\* Preact\n(.*)\*/`).FindSubmatch(bundle)
 	if v == nil || t == nil {
-		return "", "", errors.New("ui/web/package.json or ui/dist/app.js doesn't name Preact: run 'make ui'")
+		return "", "", errors.New("internal/feature/ui/web/package.json or internal/feature/ui/dist/app.js doesn't name Preact: run 'make ui'")
 	}
 	return string(v[1]), string(t[1]), nil
 }

@@ -24,7 +24,7 @@ func TestIdentify(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, mit, err := preact(os.DirFS("../../../ui"))
+	_, mit, err := preact(os.DirFS("../../feature/ui"))
 	if err != nil {
 		t.Fatal(err)
 	}

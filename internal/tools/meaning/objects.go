@@ -15,8 +15,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/stack"
 )
 
 // A recorded object is a line "KIND JSON". These stand for what differs between labs.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/leftover"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // site is a lab of two nodes that runs one build.

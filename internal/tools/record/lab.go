@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 	"github.com/shoalnet/shoal/internal/testkit/recordings"
-	"github.com/shoalnet/shoal/lab"
 )
 
 // labTimeout bounds all labs of a release.

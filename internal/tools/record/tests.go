@@ -20,7 +20,7 @@ const (
 	maxState      = 24 << 10 // bytes
 )
 
-// recordTests records the commands that the release's own tests of control/state apply. These reach most of its rules.
+// recordTests records the commands that the release's own tests of internal/state apply. These reach most of its rules.
 func recordTests(r *release, older []*release) ([]recordings.Log, error) {
 	logs, err := logsOfTests(r)
 	if err != nil {
@@ -60,7 +60,7 @@ func logsOfTests(r *release) ([]recordings.Log, error) {
 	defer os.Remove(file.Name())
 	defer file.Close()
 	err = r.inTree(`
-		cd control/state
+		cd internal/state
 		sed -i 's/^func (s \*State) Apply(/func (s *State) applyUnrecorded(/' *.go
 		cp "$TOP/`+ownDir+`/testdata/hook.go" .
 		go test -trimpath -vet=off -short -parallel 1 -skip 'Newest|Recorded|StaysSmall' . -rapid.checks 6 -rapid.seed 1`,

@@ -79,9 +79,9 @@ func TestOnlyListedSkipsPass(t *testing.T) {
 	}{
 		{"e2e", "integration", "TestChaos", "takes minutes: runs in make test-long", true},
 		{"long", "integration", "TestChaos", "takes minutes: runs in make test-long", false},
-		{"unit", "ingress/nft", "TestBulk/ipvs", "missing: no IPVS in this kernel", true},
-		{"vm", "ingress/nft", "TestBulk/ipvs", "missing: no IPVS in this kernel", false},
-		{"unit", "ingress/nft", "TestBulk/nft", "missing: no IPVS in this kernel", false},
+		{"unit", "internal/plane/ingress/nft", "TestBulk/ipvs", "missing: no IPVS in this kernel", true},
+		{"vm", "internal/plane/ingress/nft", "TestBulk/ipvs", "missing: no IPVS in this kernel", false},
+		{"unit", "internal/plane/ingress/nft", "TestBulk/nft", "missing: no IPVS in this kernel", false},
 		{"e2e", "integration", "TestPodman", "podman is not installed", false},
 		{"e2e", "integration", "TestUpgrade", "SKIPPED, and upgrades are NOT TESTED", false},
 	} {
@@ -160,7 +160,7 @@ func TestEveryTestRunsSomewhere(t *testing.T) {
 	}
 	add("e2e", oneTest("integration", "TestA", "pass", ""))
 	add("e2e", oneTest("integration", "TestB", "skip", "takes minutes"))
-	add("unit", oneTest("stack", "TestRecord", "skip", "only with -record"))
+	add("unit", oneTest("internal/feature/stack", "TestRecord", "skip", "only with -record"))
 	if ok, out := summary(false); !ok || !strings.Contains(out, "1 passed, 0 failed, 2 skipped") {
 		t.Errorf("make test: %t %s", ok, out)
 	}

@@ -1,13 +1,13 @@
 # shellcheck shell=bash disable=SC2016,SC2154
 # What needs a kernel of its own, in a QEMU machine: with control groups of version 2, systemd notices when the kernel
 # kills a process of the agent's unit for memory.
-# Before: scripts/setup vm vms; vm/image >/dev/null
+# Before: scripts/setup vm vms; scripts/vm/image >/dev/null
 
-ip link del switch # vm/cluster has its own
+ip link del switch # scripts/vm/cluster has its own
 mkdir -p tmp/vms
 mount -t tmpfs tmpfs tmp/vms
-on() { vm/cluster ssh "$1" "${*:2}"; }
-vm/cluster up --nodes 1 --deb "$FILES/shoal.deb"
+on() { scripts/vm/cluster ssh "$1" "${*:2}"; }
+scripts/vm/cluster up --nodes 1 --deb "$FILES/shoal.deb"
 must node1 test -e /sys/fs/cgroup/cgroup.controllers
 must node1 shoal svc create -d --name host -- sleep 36000
 LIMIT=240 await "the task runs" on node1 pgrep -x sleep
@@ -27,4 +27,4 @@ kills() {
 kills shim '^/usr/bin/shoal task-shim'
 kills "name server" '^shoal name-server'
 says "$(on node1 journalctl -q -u shoal -o cat)" "killed by the OOM killer"
-vm/cluster down
+scripts/vm/cluster down

@@ -12,7 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/sorted"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/vip"
 )
 

@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // TestErrorsForPrograms checks the codes that scripts read with SHOAL_ERRORS=json.

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
 	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // maxInvitation is far more than an invitation has, in bytes.

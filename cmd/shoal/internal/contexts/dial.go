@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // headStart is how long a manager may take to answer before the next one is tried, too.

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// atSocket ends the hints of the commands that package docker/api serves.
+	// atSocket ends the hints of the commands that package internal/feature/docker/api serves.
 	atSocket = " with DOCKER_HOST=unix:///run/shoal/docker.sock"
 
 	otherTool = "use Docker or another tool for this; 'shoal image' has ls, pull, load, save, inspect, rm and prune"

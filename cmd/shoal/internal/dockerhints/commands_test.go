@@ -9,7 +9,7 @@ import (
 
 // TestHintsAgreeWithTheSocket checks that a hint sends people to Docker's socket exactly if the command works there.
 func TestHintsAgreeWithTheSocket(t *testing.T) {
-	routes, err := os.ReadFile("../../../../docker/api/routes.go")
+	routes, err := os.ReadFile("../../../../internal/feature/docker/api/routes.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/config"
 
-	"github.com/shoalnet/shoal/internal/feature/images/registryauth"
+	"github.com/shoalnet/shoal/internal/runtime/registryauth"
 )
 
 // dockerHub is the key of Docker Hub in config.json.

@@ -12,7 +12,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
-	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
 	"github.com/shoalnet/shoal/internal/feature/mesh/waytext"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

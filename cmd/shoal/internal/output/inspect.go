@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 )
 
 // InspectFlags declares the flags that every inspect has.

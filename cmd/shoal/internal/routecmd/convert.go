@@ -20,7 +20,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/internal/feature/routes/traefik"
-	"github.com/shoalnet/shoal/stack"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
 func convert(c *cli.Env) *cobra.Command {

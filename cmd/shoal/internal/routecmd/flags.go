@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

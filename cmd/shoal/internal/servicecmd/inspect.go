@@ -10,7 +10,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
-	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 )
 
 func svcInspect(c *cli.Env) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/serviceflags"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/feature/docker"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 	"github.com/shoalnet/shoal/spec"
-	"github.com/shoalnet/shoal/stack"
 )
 
 // sampleStack has the keys that accept no plain value. The test finds the other keys by itself.
@@ -158,6 +158,6 @@ func checkStack(f field, samples []example, keys *keyProbe) string {
 	if anySets(samples, f) || keys.sets(f) {
 		return ""
 	}
-	return fmt.Sprintf("no key of a stack file sets it: add an entry to ownKeys or shoalOptions in stack/keys.go.\n"+
+	return fmt.Sprintf("no key of a stack file sets it: add an entry to ownKeys or shoalOptions in internal/feature/stack/keys.go.\n"+
 		"\tIf it has one, add the key with a valid value to %s/%s.", flagsDir, sampleStack)
 }

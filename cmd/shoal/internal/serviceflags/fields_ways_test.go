@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/docker"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -64,9 +64,9 @@ func checkClone(f field) string {
 	return fmt.Sprintf("a clone shares it with the original: copy it in the function that clones spec.%s", f.owner.Name())
 }
 
-// storedFields returns the list of the fields in the Raft log. The tests of control/state check its levels.
+// storedFields returns the list of the fields in the Raft log. The tests of internal/state check its levels.
 func storedFields(t *testing.T) string {
-	text, err := fs.ReadFile(repository, "control/state/testdata/fields.txt")
+	text, err := fs.ReadFile(repository, "internal/state/testdata/fields.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func checkStore(t *testing.T, f field, listed string) string {
 		return ""
 	}
 	return fmt.Sprintf(`it is not listed as stored: give it the tags json:"NAME,omitempty" and level:"N" in spec.%s,`+
-		"\n\tand run 'SHOAL_UPDATE=1 go test -run TestStoredFields ./control/state'.", f.owner.Name())
+		"\n\tand run 'SHOAL_UPDATE=1 go test -run TestStoredFields ./internal/state'.", f.owner.Name())
 }
 
 // checkDocker lets a client of Docker's API read services that have the field, and post them as new ones.
@@ -106,9 +106,9 @@ func checkDocker(t *testing.T, f field, examples []example) string {
 		}
 	}
 	if shown {
-		return "Docker's API shows it, and loses it when it is posted: read it in ToServiceSpec or toTask in docker/spec.go."
+		return "Docker's API shows it, and loses it when it is posted: read it in ToServiceSpec or toTask in internal/feature/docker/spec.go."
 	}
-	return "Docker's API doesn't show it: in docker/spec.go, write it in serviceSpec or taskSpec, " +
+	return "Docker's API doesn't show it: in internal/feature/docker/spec.go, write it in serviceSpec or taskSpec, " +
 		"and read it in ToServiceSpec or toTask."
 }
 
@@ -155,11 +155,11 @@ func checkEffect(f field, used map[string]bool) string {
 	if used[f.Name] {
 		return ""
 	}
-	where := "control/state, or the package of its plane"
+	where := "internal/state, or the package of its plane"
 	if slices.ContainsFunc([]string{"Task.Container", "Task.Resources"}, f.in) {
-		where = "runtime/container/spec.go or limits.go"
+		where = "internal/runtime/container/spec.go or limits.go"
 	} else if f.in("Task") {
-		where = "runtime/container and runtime/process"
+		where = "internal/runtime/container and internal/runtime/process"
 	}
 	return "no code acts on it: use it in " + where + "."
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/clustercmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/base/shellcmd"
+	"github.com/shoalnet/shoal/internal/control"
 )
 
 // New returns the command 'snapshot'.

@@ -20,7 +20,7 @@ import (
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/stack"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
 // shellVariables are the variables that stack files can use.

@@ -11,7 +11,7 @@ import (
 	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/typed"
-	"github.com/shoalnet/shoal/stack"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
 func importCmd(c *cli.Env) *cobra.Command {

@@ -18,7 +18,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
-	"github.com/shoalnet/shoal/stack"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
 // Commands returns 'stack' and 'import'.

@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/view"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/spec"
 )
 

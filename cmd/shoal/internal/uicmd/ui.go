@@ -16,7 +16,7 @@ import (
 	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/typed"
-	"github.com/shoalnet/shoal/ui"
+	"github.com/shoalnet/shoal/internal/feature/ui"
 )
 
 // New returns the command 'ui'.

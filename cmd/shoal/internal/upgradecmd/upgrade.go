@@ -11,9 +11,9 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/upgrade/outlook"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // New returns the command 'upgrade'.

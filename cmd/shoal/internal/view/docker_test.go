@@ -10,8 +10,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
-	"github.com/shoalnet/shoal/docker"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/feature/docker"
 )
 
 // Templates of people's scripts, with Docker's fields, go on; ours count first.

@@ -12,10 +12,10 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/flows"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/typed"
-	"github.com/shoalnet/shoal/trace"
+	"github.com/shoalnet/shoal/internal/feature/flows"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 )
 
 func flowsCmd(c *cli.Env) *cobra.Command {

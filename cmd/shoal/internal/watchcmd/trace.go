@@ -16,7 +16,7 @@ import (
 	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/trace"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 )
 
 func traceCmd(c *cli.Env) *cobra.Command {

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routing"
 )
 
 // isClosed reports whether a proxy's route stands for a closed path. The days have no other internal routes.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/backends"
+	"github.com/shoalnet/shoal/internal/plane/backends"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

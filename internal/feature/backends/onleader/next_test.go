@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/backends"
+	"github.com/shoalnet/shoal/internal/plane/backends"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -14,8 +14,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/plane/backends"
 	"github.com/shoalnet/shoal/spec"
 )
 

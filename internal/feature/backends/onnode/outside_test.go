@@ -12,8 +12,8 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/feature/backends"
 	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/plane/backends"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -3,8 +3,8 @@ package onleader
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/requests"
+	"github.com/shoalnet/shoal/internal/feature/requests"
 )
 
 // answers counts the samples in which each task has answered a connection, or hasn't. The zero value is ready.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/feature/requests"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/requests"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/wake"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

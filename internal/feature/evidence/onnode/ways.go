@@ -10,7 +10,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/evidence"
-	"github.com/shoalnet/shoal/trace"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 )
 
 // maxFaults bounds the faults that doctor lists, and whose rules are looked up.

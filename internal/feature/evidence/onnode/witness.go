@@ -15,7 +15,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/evidence"
 	"github.com/shoalnet/shoal/internal/node/wake"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 
 	"github.com/shoalnet/shoal/internal/feature/evidence"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
-	"github.com/shoalnet/shoal/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

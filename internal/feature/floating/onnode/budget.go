@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 )
 
 // Switches that inspect ARP commonly shut a port down above 15 packets a second. So a frame that can wait is sent only

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
-	"github.com/shoalnet/shoal/internal/feature/mesh/distance"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/model/distance"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/spec"
 )

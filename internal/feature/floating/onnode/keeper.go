@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/wake"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/node/wake"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 )
 
 // link is a device on which addresses are announced. A frame that can't be sent counts as lost.

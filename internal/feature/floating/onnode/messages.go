@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

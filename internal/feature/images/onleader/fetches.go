@@ -7,8 +7,8 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // StoreFetches takes a node's word on the images that it gets for pending tasks.

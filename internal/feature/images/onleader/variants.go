@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/shoalnet/shoal/internal/node/doctor"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // NoContainers is the message of an agent that was started without containers.

@@ -9,10 +9,9 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 const (
@@ -26,12 +25,13 @@ type Config struct {
 	Store    runtime.Images // nil: the node runs no containers
 	TTL      time.Duration  // how long an unused image stays; 0: for ever
 	Managers rpc.ControlClient
-	Manager  func() *control.Manager          // returns the node's own manager, or nil
-	Solo     func() bool                      // reports whether the node is on its own, and so has no services
-	Dial     func(node string) rpc.NodeClient // returns a client of another node, by its ID
-	Changed  func()                           // is called when the managers should get a report
-	Before   func()                           // is called before the node first reports that it runs containers; it may be nil
-	Log      *slog.Logger
+	// CheckAlone asks the node's own manager without the leader. It returns nil if the node has none.
+	CheckAlone func(*shoalv1.CheckImagesRequest) *shoalv1.CheckImagesResponse
+	Solo       func() bool                      // reports whether the node is on its own, and so has no services
+	Dial       func(node string) rpc.NodeClient // returns a client of another node, by its ID
+	Changed    func()                           // is called when the managers should get a report
+	Before     func()                           // is called before the node first reports that it runs containers; it may be nil
+	Log        *slog.Logger
 }
 
 // Keeper watches what runs containers, and removes images that nobody uses.

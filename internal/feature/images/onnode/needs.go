@@ -33,9 +33,7 @@ func (k *Keeper) Needs(ctx context.Context, keys []string) (Needs, error) {
 		answer = resp
 	case connect.CodeOf(err) == connect.CodeUnimplemented: // by an older leader
 	default:
-		if own := k.cfg.Manager(); own != nil {
-			answer = own.CheckImagesAlone(req)
-		}
+		answer = k.cfg.CheckAlone(req)
 		if answer == nil {
 			k.cfg.Log.Debug("can't ask the managers which images services need", "error", err)
 			return nil, errNoManager

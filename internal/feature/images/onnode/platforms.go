@@ -3,7 +3,7 @@ package onnode
 import (
 	"context"
 
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // Platforms returns the function by which a store looks up the platforms of an image, or nil if it has none.

@@ -12,8 +12,8 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/images/imagecheck"
-	"github.com/shoalnet/shoal/internal/feature/images/imagename"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime/imagename"
 )
 
 // Remover removes a node's images, but not those that a service can still need.

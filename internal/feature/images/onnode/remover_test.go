@@ -9,7 +9,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // listed is a node's images, all of them unused for long.

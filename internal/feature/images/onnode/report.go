@@ -10,7 +10,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // maxReported is how many images the managers are told of; of more, those that services need and the latest.

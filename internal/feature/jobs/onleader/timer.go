@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/jobs"
 	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // Timer is the leader's part for jobs.

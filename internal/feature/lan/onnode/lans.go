@@ -13,8 +13,8 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/lan"
 	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/plane/lan"
 	"github.com/shoalnet/shoal/spec"
 )
 

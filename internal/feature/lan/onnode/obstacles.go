@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/shoalnet/shoal/internal/feature/lan"
 	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/plane/lan"
 )
 
 // obstacles reports what keeps clients from the node's tasks. One task stands for its network, so the LAN gets few questions.

@@ -15,7 +15,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

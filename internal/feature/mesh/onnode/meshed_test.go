@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
-	"github.com/shoalnet/shoal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/wake"
+	"github.com/shoalnet/shoal/internal/plane/multicast"
 	"github.com/shoalnet/shoal/spec"
 )
 

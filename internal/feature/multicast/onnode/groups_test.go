@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/multicast"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/plane/multicast"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -12,11 +12,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/feature/names"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dns"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

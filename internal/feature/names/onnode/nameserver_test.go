@@ -22,7 +22,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/names/process"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/node/metrics"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

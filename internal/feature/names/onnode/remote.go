@@ -6,10 +6,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,8 +8,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/feature/names"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 )
 
 // stats asks the process for its counters. They are empty while none runs, which the plane reports.

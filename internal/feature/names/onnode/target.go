@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/feature/names"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/dns"
 	"github.com/shoalnet/shoal/internal/base/trim"
 	"github.com/shoalnet/shoal/internal/feature/names"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/sidecar"
+	"github.com/shoalnet/shoal/internal/plane/dns"
 )
 
 // finishTime is how long a retired process waits for resolvers. No forwarded query takes longer.

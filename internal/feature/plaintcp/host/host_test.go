@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/reconcile"
 )
 
 // node is a namespace with a card eth0, and its Kernel.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // moduleRetry is the time after which a node that did without a hub tries again.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )

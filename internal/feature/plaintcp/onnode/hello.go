@@ -10,7 +10,7 @@ import (
 	"net/netip"
 
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // An outer connection begins with a request and its answer. Each is JSON behind magic and two bytes of length. Both

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // FuzzRequest: of all messages, only the one that the node has signed is taken.

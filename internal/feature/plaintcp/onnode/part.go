@@ -13,7 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/node/assignment"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 // maxLimited is how many clients the limits of rate remember, for all routes together.

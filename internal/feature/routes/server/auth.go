@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routing"
 )
 
 // maxAuthBody limits the page with which an auth service refuses a request.

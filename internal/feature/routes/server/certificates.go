@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/internal/feature/routes/htpasswd"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

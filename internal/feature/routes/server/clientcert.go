@@ -12,8 +12,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routing"
 )
 
 // The handshake only asks for a client's certificate, and proves that the client has the key. Each request is then checked

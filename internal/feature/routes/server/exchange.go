@@ -8,8 +8,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 // hopByHop reports whether a header concerns only one connection (RFC 9110, section 7.6.1). connection has the

@@ -15,7 +15,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 // grpcFaults are the statuses of gRPC that blame the server: UNKNOWN, INTERNAL, UNAVAILABLE and DATA_LOSS.

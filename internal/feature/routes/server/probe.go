@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
 
 // probeTime limits each step of a probe. A server of plain HTTP may wait for the end of a handshake's "line" for ever.

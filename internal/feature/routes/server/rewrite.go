@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routing"
 )
 
 // splitTarget returns the path of a request, and its query with the question mark.

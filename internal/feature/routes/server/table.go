@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routing"
 )
 
 // table finds the route of a request. The cost of a change doesn't depend on the number of routes.

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

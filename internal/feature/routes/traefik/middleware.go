@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/htpasswd"
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
+	"github.com/shoalnet/shoal/internal/model/routing"
 	"github.com/shoalnet/shoal/spec"
 )
 

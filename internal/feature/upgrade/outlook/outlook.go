@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/ownnames"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/internal/feature/upgrade/earlier"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/model/earlier"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

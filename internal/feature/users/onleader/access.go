@@ -14,14 +14,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/leader/once"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 func TestManagerWithoutItsStateCallsNoKeyRemoved(t *testing.T) {

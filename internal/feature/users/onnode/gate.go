@@ -13,13 +13,12 @@ import (
 	"connectrpc.com/connect"
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/shoalnet/shoal/control"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/model/calls"
 	"github.com/shoalnet/shoal/internal/node/identity"
-	"github.com/shoalnet/shoal/peer"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -34,7 +33,7 @@ type Docker struct {
 type Config struct {
 	Socket  string // the agent's
 	Self    func() *identity.Identity
-	Manager func() *control.Manager // returns nil while the node runs none
+	Manager func() Manager // returns nil while the node runs none
 	Docker  Docker
 	Log     *slog.Logger
 }

@@ -3,12 +3,14 @@ package onnode
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,7 +25,15 @@ const (
 	clockCheck = time.Minute
 )
 
-// manager is what logins need of a control.Manager.
+// Manager is what a Gate needs of its node's manager.
+type Manager interface {
+	manager
+	Authority() (*peer.Root, error)
+	Whereabouts() (managers, roots []string)
+	OuterAddrs() []netip.Addr
+}
+
+// manager is what logins need of it.
 type manager interface {
 	Login(access.Actor) (spec.User, error)
 	LoginChanged() (changed <-chan struct{}, running bool)

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
+	"github.com/shoalnet/shoal/internal/kernel/inodeflags"
 )
 
 // meta is what a file has beside its name and its contents.

@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
+	"github.com/shoalnet/shoal/internal/kernel/inodeflags"
 )
 
 const (

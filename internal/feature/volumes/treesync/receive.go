@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/feature/volumes/inodeflags"
+	"github.com/shoalnet/shoal/internal/kernel/inodeflags"
 )
 
 var errProtocol = errors.New("the sender's message makes no sense")

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 )
 
-// HasCards reports whether Cable uses virtio-net cards, as it does in a guest of vm/run --cables.
+// HasCards reports whether Cable uses virtio-net cards, as it does in a guest of scripts/vm/run --cables.
 func HasCards() bool { return os.Getenv("SHOAL_TEST_CABLES") != "" }
 
 // Cable joins two namespaces by devices that are down. These are a veth pair, or two cards: see
@@ -26,7 +26,7 @@ func Cable(netns, device, otherNetns, otherDevice string) error {
 	cables.Lock()
 	defer cables.Unlock()
 	cards, _ := filepath.Glob(driver + "/virtio*") // the pattern is valid
-	// By their numbers, which have the order of vm/cables.
+	// By their numbers, which have the order of scripts/vm/cables.
 	slices.SortFunc(cards, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
 	for pair := range slices.Chunk(cards, 2) {
 		if user := cables.users[pair[0]]; user != "" {
@@ -37,7 +37,7 @@ func Cable(netns, device, otherNetns, otherDevice string) error {
 		cables.users[pair[0]] = netns
 		return errors.Join(plug(pair[0], netns, device), plug(pair[1], otherNetns, otherDevice))
 	}
-	return fmt.Errorf("all %d cables of the guest are in use: raise vm/run --cables", len(cards)/2)
+	return fmt.Errorf("all %d cables of the guest are in use: raise scripts/vm/run --cables", len(cards)/2)
 }
 
 const driver = "/sys/bus/virtio/drivers/virtio_net"

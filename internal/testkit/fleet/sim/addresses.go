@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 )
 
 // devices is an announce.Kernel. Its device eth0 is in 192.0.2.0/24, and in the /24 of the machine's address.

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
+	"github.com/shoalnet/shoal/internal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime/taskvolumes"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/app"
-	"github.com/shoalnet/shoal/runtime"
-	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

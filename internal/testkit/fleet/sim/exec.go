@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/app"
-	"github.com/shoalnet/shoal/runtime"
 )
 
 // session is a runtime.Process that does its work while its caller waits. It has no terminal, and ignores signals.

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/feature/images/imagename"
+	"github.com/shoalnet/shoal/internal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime/imagename"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/runtime"
 )
 
 // images are those of one machine. As in containerd, an image exists as long as a name leads to it.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
-	"github.com/shoalnet/shoal/internal/feature/lan"
+	"github.com/shoalnet/shoal/internal/plane/announce"
+	"github.com/shoalnet/shoal/internal/plane/lan"
 )
 
 // lanDevices is a lan.Kernel. Its only parent is the machine's eth0.

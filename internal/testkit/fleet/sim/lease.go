@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // leased ends single writers when their leases run out, as their shims would. It outlasts the machine's agent.

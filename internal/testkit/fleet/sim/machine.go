@@ -20,13 +20,13 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
-	dockerapi "github.com/shoalnet/shoal/docker/api"
 	"github.com/shoalnet/shoal/gossip"
-	"github.com/shoalnet/shoal/ingress/ingresstest"
+	dockerapi "github.com/shoalnet/shoal/internal/feature/docker/api"
+	"github.com/shoalnet/shoal/internal/peer"
+	"github.com/shoalnet/shoal/internal/plane/ingress/ingresstest"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/app"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
-	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/app"
-	"github.com/shoalnet/shoal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime"
 )
 
 // output has the lines of all runs of a task.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/shoalnet/shoal/internal/feature/backends"
+	"github.com/shoalnet/shoal/internal/plane/backends"
 )
 
 // Outside of a simulated cluster, each address of servers accepts connections, and all others refuse them.

@@ -3,10 +3,10 @@ package sim
 import (
 	"context"
 
-	"github.com/shoalnet/shoal/ingress"
-	"github.com/shoalnet/shoal/ingress/ingresstest"
+	"github.com/shoalnet/shoal/internal/plane/ingress"
+	"github.com/shoalnet/shoal/internal/plane/ingress/ingresstest"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/overlay"
-	"github.com/shoalnet/shoal/reconcile"
 )
 
 // egressLinks is an overlay that shows its egress links to the plane of published ports, as a kernel does.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/runtime"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/app"
-	"github.com/shoalnet/shoal/runtime"
-	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
-	"github.com/shoalnet/shoal/runtime"
 )
 
 // This file gets images from the registry and from other nodes. An image travels as one part, its archive.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/shoalnet/shoal/internal/feature/floating/announce"
+	"github.com/shoalnet/shoal/internal/plane/announce"
 )
 
 // Switch passes each frame to all other machines. The zero value has no links.

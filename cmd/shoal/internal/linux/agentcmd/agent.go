@@ -17,12 +17,12 @@ import (
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
-	"github.com/shoalnet/shoal/docker/engine"
 	"github.com/shoalnet/shoal/internal/base/quiet"
+	"github.com/shoalnet/shoal/internal/feature/docker/engine"
+	"github.com/shoalnet/shoal/internal/runtime/container"
+	"github.com/shoalnet/shoal/internal/runtime/ulimit"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/overlay/vxlan"
-	"github.com/shoalnet/shoal/runtime/container"
-	"github.com/shoalnet/shoal/runtime/ulimit"
-	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

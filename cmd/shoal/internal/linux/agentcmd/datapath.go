@@ -8,9 +8,9 @@ import (
 	"syscall"
 
 	"github.com/shoalnet/shoal/agent"
-	"github.com/shoalnet/shoal/fastpath/tc"
 	plaintcphost "github.com/shoalnet/shoal/internal/feature/plaintcp/host"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
+	"github.com/shoalnet/shoal/internal/plane/fastpath/tc"
 	"github.com/shoalnet/shoal/vip"
 	"github.com/shoalnet/shoal/vip/ipvs"
 	"github.com/shoalnet/shoal/vip/nft"

@@ -11,9 +11,9 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/peer"
-	"github.com/shoalnet/shoal/ui"
+	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/feature/ui"
+	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // uiFlags are the agent's flags for the cluster's page.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/cni"
+	"github.com/shoalnet/shoal/internal/feature/cni"
 )
 
 // conflistTimeout bounds the wait for a leader.

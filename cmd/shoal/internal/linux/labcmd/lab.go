@@ -14,7 +14,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/linux/agentcmd"
 	"github.com/shoalnet/shoal/internal/base/shellcmd"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // New returns the command 'lab'.

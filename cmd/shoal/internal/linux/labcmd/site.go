@@ -13,7 +13,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/convert"
 	"github.com/shoalnet/shoal/internal/kernel/delayline"
-	"github.com/shoalnet/shoal/lab"
+	"github.com/shoalnet/shoal/internal/lab"
 )
 
 // setSite applies settings such as "name=home,nodes=2+3,delay=50ms".

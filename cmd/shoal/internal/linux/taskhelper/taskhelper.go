@@ -6,7 +6,7 @@ package taskhelper
 import (
 	"os"
 
-	"github.com/shoalnet/shoal/runtime/process"
+	"github.com/shoalnet/shoal/internal/runtime/process"
 )
 
 func init() {

@@ -15,10 +15,10 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/internal/feature/routes/onleader/dnschallenge"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

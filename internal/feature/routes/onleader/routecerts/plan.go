@@ -7,7 +7,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -1,8 +1,8 @@
 package routecerts
 
 import (
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
+	"github.com/shoalnet/shoal/internal/model/routing"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

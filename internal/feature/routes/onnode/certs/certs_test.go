@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control"
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/model/managerfiles"
 	"github.com/shoalnet/shoal/internal/node/assignment"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -146,7 +146,7 @@ func TestAutolockKeepsKeysOffTheDisk(t *testing.T) {
 		n := newNode(t)
 		go n.keeper(t).Run(t.Context())
 		n.send(5, true, map[string]string{"a": "1"})
-		if err := os.WriteFile(control.LockPath(n.data), nil, 0o600); err != nil { // it is promoted
+		if err := os.WriteFile(managerfiles.Lock(n.data), nil, 0o600); err != nil { // it is promoted
 			t.Fatal(err)
 		}
 		n.send(6, false, nil)

@@ -11,15 +11,15 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/shoalnet/shoal/control"
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/model/managerfiles"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // Dir returns the directory for the copy. A manager with autolock must keep no readable keys on its disk, so it
 // uses the directory that a reboot clears.
 func Dir(dataDir, volatileDir string) string {
-	if _, err := os.Stat(control.LockPath(dataDir)); err == nil {
+	if _, err := os.Stat(managerfiles.Lock(dataDir)); err == nil {
 		return below(volatileDir)
 	}
 	return below(dataDir)

@@ -5,10 +5,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/shoalnet/shoal/dataplane"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
 	"github.com/shoalnet/shoal/internal/feature/routes/slots"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
+	"github.com/shoalnet/shoal/internal/model/routing"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"
 )

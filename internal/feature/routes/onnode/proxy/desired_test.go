@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
 	"github.com/shoalnet/shoal/internal/testkit/goldentest"
 	"github.com/shoalnet/shoal/spec"
 	"github.com/shoalnet/shoal/vip"

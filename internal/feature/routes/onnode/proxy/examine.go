@@ -10,9 +10,9 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/feature/routes/routeopt"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
+	"github.com/shoalnet/shoal/internal/model/routeopt"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/node/doctor"
-	"github.com/shoalnet/shoal/reconcile"
-	"github.com/shoalnet/shoal/reconcile/objects"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/dataplane"
 	"github.com/shoalnet/shoal/internal/feature/routes/slots"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 	"github.com/shoalnet/shoal/internal/node/wake"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/dataplane"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 	"github.com/shoalnet/shoal/spec"
 )
 

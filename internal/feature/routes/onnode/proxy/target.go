@@ -12,7 +12,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/slots"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
-	"github.com/shoalnet/shoal/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/reconcile"
 )
 
 // linger is how long clients can keep their connections to a proxy that was replaced.

@@ -7,7 +7,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
-	"github.com/shoalnet/shoal/trace"
+	"github.com/shoalnet/shoal/internal/feature/trace"
 )
 
 // Aim turns a trace to a replica into one of the packet that the proxy sends to the replica's slot. If the proxy

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/api"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

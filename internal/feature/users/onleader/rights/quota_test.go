@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/internal/testkit/goldentest"
 	"github.com/shoalnet/shoal/spec"

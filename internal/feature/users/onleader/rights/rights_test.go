@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
-	"github.com/shoalnet/shoal/internal/feature/users/calls"
+	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/model/calls"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

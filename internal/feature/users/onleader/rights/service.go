@@ -13,10 +13,10 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/base/printable"
-	"github.com/shoalnet/shoal/internal/feature/routes/routing"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/model/routing"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/internal/feature/users/access"
+	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 // ErrNotLeader means that this manager can't renew leases now.

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
-	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

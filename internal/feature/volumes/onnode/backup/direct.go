@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 )
 
 // direct writes the archive from the volume itself, and then looks whether that has changed. uses is the store's count

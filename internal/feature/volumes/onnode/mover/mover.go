@@ -18,11 +18,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 

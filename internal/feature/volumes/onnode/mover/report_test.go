@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/control/state"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 func TestReportOfANameThatIsNoUTF8(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
-	"github.com/shoalnet/shoal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

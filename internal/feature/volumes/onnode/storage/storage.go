@@ -15,9 +15,9 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 
-	"github.com/shoalnet/shoal/internal/feature/volumes/taskvolumes"
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
-	"github.com/shoalnet/shoal/runtime/volume"
+	"github.com/shoalnet/shoal/internal/runtime/taskvolumes"
+	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
 

@@ -1,0 +1,225 @@
+// Package services answers the calls about services and tasks.
+package services
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/shoalnet/shoal/api"
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/internal/control/internal/faults"
+	backendsleader "github.com/shoalnet/shoal/internal/feature/backends/onleader"
+	jobsleader "github.com/shoalnet/shoal/internal/feature/jobs/onleader"
+	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
+	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/state"
+	"github.com/shoalnet/shoal/spec"
+)
+
+// Services answers the calls about services and tasks.
+type Services struct {
+	h      *leader.Host
+	faults *faults.Board
+	routes *routesleader.Routes
+}
+
+// New returns Services.
+func New(h *leader.Host, f *faults.Board, routes *routesleader.Routes) *Services {
+	return &Services{h, f, routes}
+}
+
+// CreateService creates a service.
+func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateServiceRequest) (*shoalv1.CreateServiceResponse, error) {
+	sp, err := s.serviceSpec(req.Spec)
+	if err != nil {
+		return nil, err
+	}
+	if sp.EndpointMode == "" {
+		sp.EndpointMode = spec.EndpointModeVIP
+	}
+	s.orderNetworks(&sp, "")
+	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
+	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
+	if s.h.Level() >= levels.V1_2 {
+		cmd.CreateService.Restore, cmd.CreateService.Earlier = req.GetRestore(), req.GetEarlier()
+	}
+	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.ProposeWhenFree)
+	if err := s.h.UnlessMade(err, func(st *state.State) bool {
+		v, err := st.Service(id)
+		res.Service = &v
+		return err == nil && v.ID == id && v.Spec.Name == sp.Name
+	}); err != nil {
+		return nil, err
+	}
+	out := api.Service(*res.Service, 0)
+	s.h.Read(func(st *state.State) {
+		out.Warnings = st.Surroundings().OfService(res.Service)
+	})
+	return &shoalv1.CreateServiceResponse{Service: out}, nil
+}
+
+// UpdateService changes a service's spec, scales it, or takes one of its other steps.
+func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRequest) (*shoalv1.UpdateServiceResponse, error) {
+	cmd := &state.UpdateService{Ref: req.Ref, Version: req.Version}
+	if len(req.RoutesFrom) > 0 {
+		cmd.RoutesFrom = &req.RoutesFrom
+	}
+	if cmd.RoutesFrom != nil && req.Spec == nil {
+		return nil, leader.Invalid(errors.New("taking routes from other services needs a spec that has them"))
+	}
+	if req.Spec != nil {
+		sp, err := s.serviceSpec(req.Spec)
+		if err != nil {
+			return nil, err
+		}
+		s.orderNetworks(&sp, req.GetRef())
+		cmd.Spec, cmd.Restore = &sp, req.GetRestore() && s.h.Level() >= levels.V1_2
+	}
+	if req.Replicas != nil {
+		n := int(*req.Replicas)
+		cmd.Replicas = &n
+	}
+	cmd.Rollback = req.Rollback
+	if cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
+		return nil, leader.Invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
+	}
+	cmd.Rebalance = req.Rebalance
+	if cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
+		return nil, leader.Invalid(errors.New("rebalancing a service can't be combined with another change"))
+	}
+	cmd.Canary = api.ToCanaryRequest(req.Canary)
+	if cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
+		return nil, leader.Invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
+	}
+	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
+	cmd.Promote = req.Promote
+	if cmd.Promote && changes {
+		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
+	}
+	cmd.Run = req.GetRun()
+	if cmd.Run && (changes || cmd.Promote) {
+		return nil, leader.Invalid(errors.New("running a job can't be combined with another change"))
+	}
+	if !changes && !cmd.Promote && !cmd.Run {
+		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
+	}
+	if s.h.Level() >= levels.Updates { // managers of before don't know the field
+		cmd.Now = time.Now().UnixMilli()
+	}
+	cmd.ByLoad = cmd.Rebalance && s.h.Level() >= levels.Outcome
+	var before state.Forecast
+	var unmoved string
+	var was spec.Service
+	s.h.Read(func(st *state.State) {
+		before = st.Data().Forecast(cmd.Ref)
+		was, _ = st.Service(cmd.Ref) // the command names a service that is missing
+		cmd.KeepPreviousSize = st.Level() >= levels.Outcome && rights.OutgrowsWayBack(st, leader.UserOf(ctx), req)
+		if cmd.Rebalance {
+			unmoved = st.Unmoved(cmd.Ref)
+		}
+	})
+	res, err := s.h.ProposeWhenFree(ctx, state.Command{UpdateService: cmd})
+	if err != nil && cmd.Rollback {
+		s.h.Read(func(st *state.State) {
+			if v, unknown := st.Service(cmd.Ref); unknown == nil {
+				err = explainRollback(v, err)
+			}
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := api.Service(*res.Service, 0)
+	if unmoved != "" {
+		out.Warnings = []string{unmoved}
+	} else if changes && !cmd.Rebalance {
+		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
+		s.h.Read(func(st *state.State) {
+			out.Warnings = append(out.Warnings, st.Surroundings().OfService(res.Service)...)
+			out.Warnings = append(out.Warnings, guardWarnings(st, &was, res.Service, cmd.Rollback)...)
+		})
+	}
+	return &shoalv1.UpdateServiceResponse{Service: out}, nil
+}
+
+// ListServices returns services with how far they are.
+func (s *Services) ListServices(ctx context.Context, req *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error) {
+	if err := s.h.Reports.Await(ctx, leader.Subjects{Services: req.Refs}); err != nil {
+		return nil, err
+	}
+	resp := &shoalv1.ListServicesResponse{}
+	err := s.h.Answer(func(st *state.State) error {
+		ss, err := leader.Pick(req.Refs, st.Services, st.Service)
+		faults := s.faults.ByObject(st)
+		for _, v := range ss {
+			resp.Services = append(resp.Services, s.ServiceInfo(st, v, faults))
+		}
+		return err
+	})
+	return resp, err
+}
+
+// ServiceInfo is a service with how far it is.
+func (s *Services) ServiceInfo(st *state.State, v spec.Service, faults map[string][]*shoalv1.NodeFault) *shoalv1.Service {
+	w := api.Service(v, st.Running(v.ID))
+	w.Desired = int32(st.Desired(v.ID))
+	w.Revision = st.Revision(v.ID)
+	done, total := st.Completed(v.ID)
+	w.Completed, w.ToComplete = int32(done), int32(total)
+	w.Stale, w.Behind, w.Faults = int32(st.Stale(v.ID)), s.h.Reports.Behind(st, v), faults[v.ID]
+	if r := st.CanaryReplicas(v.ID); w.Canary != nil {
+		w.Canary.Desired, w.Canary.Running = int32(r.Desired), int32(r.Running)
+	}
+	if v.Spec.Attaches() {
+		countBackends(st, w)
+	} else if v.Spec.HasBackends() {
+		backendsleader.Count(v, w)
+	}
+	ahead := jobsleader.OutlookOf(&v, time.Now())
+	w.NextRunMs, w.OverrunMs, w.ScheduleZone = ahead.Next, ahead.Overrun, ahead.Zone
+	w.Misfits = st.Surroundings().OfService(&v)
+	return w
+}
+
+// removalTimeout bounds the wait for the nodes to drop a removed service.
+const removalTimeout = 2 * time.Second
+
+// RemoveService removes a service. It returns when the nodes send it no more clients, and names those that are late.
+func (s *Services) RemoveService(ctx context.Context, req *shoalv1.RemoveServiceRequest) (*shoalv1.RemoveServiceResponse, error) {
+	var before uint64 // stays 0 if the call is repeated, so that it waits for its first try's change
+	s.h.Read(func(st *state.State) {
+		if _, err := st.Service(req.GetRef()); err == nil {
+			before = st.Index()
+		}
+	})
+	if _, err := s.h.Propose(ctx, state.Command{RemoveService: &state.RemoveService{Ref: req.Ref}}); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+	return &shoalv1.RemoveServiceResponse{Behind: s.h.AwaitNodes(ctx, before)}, nil
+}
+
+// maxOverlaps is how many containers of older services a service's warnings name.
+const maxOverlaps = 10
+
+// countBackends sets the counts and warnings of a service of attached containers.
+func countBackends(st *state.State, w *shoalv1.Service) {
+	for _, t := range st.Tasks(state.TaskFilter{Service: w.GetId(), All: true}) {
+		w.Desired++
+		// A backend that takes no connections has the reason as its message.
+		if t.Live() && t.Status.State == spec.TaskRunning && t.Status.Listened && t.Status.Message == "" {
+			w.Running++
+		}
+	}
+	overlaps := st.Overlaps(w.GetId())
+	for _, o := range overlaps[:min(len(overlaps), maxOverlaps)] {
+		w.Faults = append(w.Faults, &shoalv1.NodeFault{Node: o.Node,
+			Message: fmt.Sprintf("container %s is a backend of the older service %s, and can't have two on one network: select other labels", o.Task, o.Service)})
+	}
+}
