@@ -32,16 +32,16 @@ func main() {
 	}
 }
 
-// A reporter takes a piece of source that breaks a rule, and the message for it.
-type reporter func(at ast.Node, message string)
+// A reporter takes the message for a broken rule, and the pieces of source that break it together.
+// It reports the first piece that begins in an added line.
+type reporter func(message string, pieces ...ast.Node)
 
-// check returns a line for each broken rule that begins in an added line of the patch. tree has the patched files.
+// check returns a line for each rule that the added lines of the patch break. tree has the patched files.
 func check(tree fs.FS, patch io.Reader) (found []string, _ error) {
 	added, err := addedLines(patch)
 	if err != nil {
 		return nil, err
 	}
-	consts := newConstants(tree)
 	for _, name := range slices.Sorted(maps.Keys(added)) {
 		fset := token.NewFileSet()
 		file, err := parse(fset, tree, name)
@@ -51,13 +51,16 @@ func check(tree fs.FS, patch io.Reader) (found []string, _ error) {
 		if ast.IsGenerated(file) {
 			continue
 		}
-		report := func(at ast.Node, message string) {
-			if p := fset.Position(at.Pos()); added[name][p.Line] {
-				found = append(found, fmt.Sprintf("%s: %s", p, message))
+		report := func(message string, pieces ...ast.Node) {
+			for _, piece := range pieces {
+				if p := fset.Position(piece.Pos()); added[name][p.Line] {
+					found = append(found, fmt.Sprintf("%s: %s", p, message))
+					return
+				}
 			}
 		}
-		checkConditions(file, report)
-		checkLevels(source{name, file}, consts, report)
+		checkSideEffects(file, report)
+		checkParts(file, report)
 	}
 	return found, nil
 }

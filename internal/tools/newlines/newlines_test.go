@@ -12,25 +12,14 @@ import (
 )
 
 const header = `package p
-import ("github.com/shoalnet/shoal/internal/base/levels"; "github.com/shoalnet/shoal/spec")
+
 func f() {
 `
 
 // findings checks a file whose function has one added line.
 func findings(t *testing.T, name, line string) string {
 	t.Helper()
-	tree := fstest.MapFS{}
-	for name, text := range map[string]string{
-		name: header + line + "\n}\n",
-		"p/alias.go": `package p
-			import other "github.com/shoalnet/shoal/spec"
-			const ( meshLevel = other.LevelMesh; seven = 7; a = b; b = a )`,
-		"spec/mesh.go": `package spec
-			import "github.com/shoalnet/shoal/internal/base/levels"
-			const LevelMesh, LevelWarn = levels.Mesh, "warn"`,
-	} {
-		tree[name] = &fstest.MapFile{Data: []byte(text)}
-	}
+	tree := fstest.MapFS{name: {Data: []byte(header + line + "\n}\n")}}
 	found, err := check(tree, strings.NewReader("+++ b/"+name+"\n@@ -3,0 +4 @@\n+"+line+"\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -40,40 +29,44 @@ func findings(t *testing.T, name, line string) string {
 
 func TestRules(t *testing.T) {
 	for line, want := range map[string]string{
-		"if g(); ok {}":                      "p/p.go:4:4: a call is hidden in this if",
-		"if _ = g(); ok {}":                  "a call",
-		"if ok {} else if g(); ok {}":        "a call",
-		"go func() { if g(); ok {} }()":      "a call",
-		"switch g(); {}":                     "a call is hidden in this switch",
-		"switch g(); x.(type) {}":            "a call is hidden in this switch",
-		"if <-c; ok {}":                      "a receive",
-		"if c <- 1; ok {}":                   "a send",
-		"if t.idle = true; ok {}":            "a write",
-		"if t[i] = true; ok {}":              "a write",
-		"if *p = 1; ok {}":                   "a write",
-		"if t.v, err = g(); err != nil {}":   "a write",
-		"if n++; ok {}":                      "a write",
-		"if n |= 2; ok {}":                   "a write",
-		"if err := g(); err != nil {}":       "",
-		"if v, err = g(); err != nil {}":     "",
-		"if _, err = g(); err != nil {}":     "",
-		"switch v := x.(type) {}":            "",
-		"for t.i = 0; t.i < n; t.i++ {}":     "",
-		"_ = s.rules >= levels.Mesh":         "",
-		"_ = s.rules >= levels.Mesh-1":       "",
-		"_ = n.Level > 0 && n.Level < level": "",
-		"_ = p.Level == spec.LevelWarn":      "",
-		"_ = len(s.rules) > 2 || n == seven": "",
-		"_ = x.meshLevel > n || level < a":   "",
-		"_ = level == other+1":               "",
-		"_ = n >= spec.LevelMesh":            "spec.LevelMesh is another name of a feature level: use levels.Mesh",
-		"_ = int32(meshLevel)-1 < n":         "meshLevel is another name of a feature level: use levels.Mesh",
-		"const c = levels.LAN; _ = n < c":    "use levels.LAN",
-		"switch n { case meshLevel: }":       "use levels.Mesh",
-		"_ = s.rules >= 5":                   "the number 5",
-		"_ = 5 == constraintLevel(c)":        "the number 5",
-		"_ = min(n, m.GetLevel()) < seven":   "the number seven",
-		"switch level { case 0, 3: }":        "the number 3",
+		"if g(); ok {}":                    "p/p.go:4:4: a call is hidden in this if",
+		"if _ = g(); ok {}":                "a call",
+		"if ok {} else if g(); ok {}":      "a call",
+		"go func() { if g(); ok {} }()":    "a call",
+		"switch g(); {}":                   "a call is hidden in this switch",
+		"switch g(); x.(type) {}":          "a call is hidden in this switch",
+		"if <-c; ok {}":                    "a receive",
+		"if c <- 1; ok {}":                 "a send",
+		"if t.idle = true; ok {}":          "a write",
+		"if t[i] = true; ok {}":            "a write",
+		"if *p = 1; ok {}":                 "a write",
+		"if t.v, err = g(); err != nil {}": "a write",
+		"if n++; ok {}":                    "a write",
+		"if n |= 2; ok {}":                 "a write",
+		"if err := g(); err != nil {}":     "",
+		"if v, err = g(); err != nil {}":   "",
+		"if _, err = g(); err != nil {}":   "",
+		"switch v := x.(type) {}":          "",
+		"for t.i = 0; t.i < n; t.i++ {}":   "",
+
+		"if a && b && c && d {}":                     "p/p.go:4:4: this condition has 4 parts, and the limit is 3: give some of them a name",
+		"if a || b && c || d && e {}":                "5 parts",
+		"if (a || b) && (c || d) {}":                 "4 parts",
+		"if a && !(b || !(c && d)) {}":               "4 parts",
+		"if !(a && b && c && d) {}":                  "4 parts",
+		"for a && b && c && d {}":                    "4 parts",
+		"switch { case a, b && c && d && e: }":       "4 parts",
+		"return a || b || c || d":                    "4 parts",
+		"ok := a || b || c || d":                     "4 parts",
+		"g(1, a || b || c || d)":                     "4 parts",
+		"_ = T{ok: a || b || c || d}":                "4 parts",
+		"if a && g(b || c || d || e) {}":             "p/p.go:4:11: this condition has 4 parts",
+		"g(func() bool { return a || b || c || d })": "4 parts",
+		"if a && (b || !c) {}":                       "",
+		"if a && b && g(c || d || e) {}":             "",
+		"if (a && b) == (c && d) {}":                 "",
+		"switch { case a && b, c && d: }":            "",
+		"_ = a | b | c&d | e":                        "",
 	} {
 		got := findings(t, "p/p.go", line)
 		if (got == "") != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "\n") {
@@ -82,12 +75,17 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func TestTestsMayMakeUpLevels(t *testing.T) {
-	if got := findings(t, "p/p_test.go", "_ = n.Level == 7"); got != "" {
-		t.Error(got)
+func TestTestsHaveTheSameRules(t *testing.T) {
+	if findings(t, "p/p_test.go", "_ = a && b && c && d") == "" {
+		t.Error("a test may have a condition of four parts")
 	}
-	if findings(t, "p/p_test.go", "_ = n.Level == meshLevel") == "" {
-		t.Error("a test may use an alias")
+}
+
+func TestPartAddedToAnOldCondition(t *testing.T) {
+	tree := fstest.MapFS{"p.go": {Data: []byte(header + "_ = a && b &&\nc &&\nd\n}\n")}}
+	found, err := check(tree, strings.NewReader("+++ b/p.go\n@@ -4,0 +5,2 @@\n+c &&\n+d\n"))
+	if err != nil || len(found) != 1 || !strings.HasPrefix(found[0], "p.go:5:") {
+		t.Errorf("got %q and %v, want only line 5", found, err)
 	}
 }
 

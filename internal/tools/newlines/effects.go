@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// checkConditions reports each if and switch that hides a side effect before its condition.
-func checkConditions(file *ast.File, report reporter) {
+// checkSideEffects reports each if and switch that hides a side effect before its condition.
+func checkSideEffects(file *ast.File, report reporter) {
 	for n := range ast.Preorder(file) {
 		var first ast.Stmt
 		keyword := "switch"
@@ -20,7 +20,7 @@ func checkConditions(file *ast.File, report reporter) {
 			first = n.Init
 		}
 		if effect := sideEffect(first); effect != "" {
-			report(first, effect+" is hidden in this "+keyword+": move it to a line of its own")
+			report(effect+" is hidden in this "+keyword+": move it to a line of its own", first)
 		}
 	}
 }
