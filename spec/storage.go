@@ -41,7 +41,8 @@ func Scratch(dir string) bool {
 // ofMachine reports whether a path of a node is a part of its system, and so has no data of a service.
 func ofMachine(source string) bool {
 	top, _, _ := strings.Cut(source[1:], "/")
-	return Scratch(source) || strings.HasSuffix(source, ".sock") || slices.Contains([]string{"", "proc", "sys", "dev"}, top) ||
+	transient := Scratch(source) || strings.HasSuffix(source, ".sock")
+	return transient || slices.Contains([]string{"", "proc", "sys", "dev"}, top) ||
 		slices.Contains([]string{"/etc/localtime", "/etc/timezone", "/etc/hosts", "/etc/resolv.conf", "/etc/machine-id",
 			"/usr/share/zoneinfo", "/lib/modules"}, source)
 }

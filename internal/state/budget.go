@@ -265,8 +265,9 @@ func (p *planner) moveWaitOf(v *service, m *spec.VolumeMove) Wait {
 func (p *planner) stall(sv *servicePlan) Wait {
 	i := slices.IndexFunc(p.slots, func(sp slotPlan) bool {
 		held := sp.best != nil && awaitsTurn(sp.best)
-		return !sp.gone && !sp.asleep && p.serves(sp.stale) && !p.s.leaves(sp.stale) &&
-			(held || p.stopsFirst(sv, sp.slot))
+		serving := !sp.gone && !sp.asleep && p.serves(sp.stale)
+		stays := serving && !p.s.leaves(sp.stale)
+		return stays && (held || p.stopsFirst(sv, sp.slot))
 	})
 	if i < 0 {
 		return Wait{}

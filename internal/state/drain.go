@@ -164,7 +164,8 @@ func (s *State) lingersOn(v *service, n *node) bool {
 		return false
 	}
 	return slices.ContainsFunc(v.slot(n.Number), func(t *task) bool {
-		running := t.Live() && t.Node != "" && (v.Spec.Job() || !keeps(n))
+		placed := t.Live() && t.Node != ""
+		running := placed && (v.Spec.Job() || !keeps(n))
 		return running || t.isLastRun(v)
 	})
 }

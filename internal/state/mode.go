@@ -208,9 +208,10 @@ func (s *State) homes(v *service) (out []*node) {
 	lasting := slices.DeleteFunc(slices.Clone(rules), func(r rule) bool { return r.lapses })
 	for _, n := range s.nodes {
 		runs := slices.ContainsFunc(v.slot(n.Number), func(t *task) bool { return t.Live() && t.Desired == spec.DesiredRunning })
-		if s.lingersOn(v, n) {
-			out = append(out, n)
-		} else if n.Status == spec.NodeReady && keeps(n) && (runs && allow(lasting, n.Node) || assignable(n) && allow(rules, n.Node)) {
+		usable := n.Status == spec.NodeReady && keeps(n)
+		mayStay := usable && runs && allow(lasting, n.Node)
+		mayStart := func() bool { return usable && assignable(n) && allow(rules, n.Node) }
+		if s.lingersOn(v, n) || mayStay || mayStart() {
 			out = append(out, n)
 		}
 	}

@@ -348,7 +348,8 @@ func (c *cluster) step(n *simNode) bool {
 			if n.fate != nil {
 				to = n.fate(t)
 			}
-			st.State, st.Listened = to, st.Listened || to == spec.TaskRunning && t.Spec.Image != "" && t.Spec.Image != workerImage
+			listens := to == spec.TaskRunning && t.Spec.Image != "" && t.Spec.Image != workerImage
+			st.State, st.Listened = to, st.Listened || listens
 		}
 		for _, a := range t.Attachments {
 			st.Wired = max(st.Wired, a.Leaving, a.Joined)

@@ -108,7 +108,10 @@ func (vs *volumes) directoryIsNews(node string, index uint64, f FoundVolume) boo
 		return false
 	}
 	c := vs.copyOn(f.Name, node)
-	return c == nil && !f.Empty || c != nil && f.Empty && c.Version <= index
+	if c == nil {
+		return !f.Empty
+	}
+	return f.Empty && c.Version <= index
 }
 
 // noteDirectory takes up the news of a directory.

@@ -106,11 +106,15 @@ func (v *service) keptAfter(t *task, found []spec.Storage) []keptVolume {
 
 // keepsVolumesOf reports whether no other replica stands in for that of a slot. Jobs begin anew each time.
 func (v *service) keepsVolumesOf(t *task) bool {
-	if v.storage == nil || v.Spec.Job() || t.Spec.Image == "" || v.InCanary(t.ID) {
+	stateless := v.storage == nil || v.Spec.Job() || t.Spec.Image == ""
+	if stateless || v.InCanary(t.ID) {
 		return false
 	}
 	alone := v.Spec.Replicas == 1 && v.active() <= 1
-	return alone || v.Spec.Global() || len(v.inheritance(t.Slot)) > 0 || v.hasSlotData()
+	if alone || v.Spec.Global() {
+		return true
+	}
+	return len(v.inheritance(t.Slot)) > 0 || v.hasSlotData()
 }
 
 // bequeath gives a task that gets its node the volumes of its slot.
@@ -144,7 +148,8 @@ func (v *service) followSlots() {
 func (s *State) markKeepers(v *service) {
 	for _, t := range v.tasks {
 		wanted := t.holds() && t.Desired == spec.DesiredRunning
-		if wanted && !t.KeepsVolumes && len(v.inheritance(t.Slot)) == 0 && v.keepsVolumesOf(t) {
+		unmarked := wanted && !t.KeepsVolumes
+		if unmarked && len(v.inheritance(t.Slot)) == 0 && v.keepsVolumesOf(t) {
 			t.KeepsVolumes = true
 			s.touchTask(t)
 		}

@@ -271,7 +271,10 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 	}
 	// The ledger has nothing while older managers are in the cluster, and no source that changes with the node.
 	untracked := !p.s.volumes.tracked() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
-	if last != nil && (untracked || v.OwnsFiles() || v.aloneOnHost()) {
+	if last == nil {
+		return out
+	}
+	if untracked || v.OwnsFiles() || v.aloneOnHost() {
 		add(last.started != 0, last.Node)
 	}
 	return out

@@ -22,7 +22,8 @@ func (v *service) exclusiveFiles(t *task) (names []string) {
 	for _, m := range t.Spec.Mounts {
 		kind := v.storage.kind(t.Spec, m)
 		u, _ := v.DataUse(m, t.Slot)
-		if u.Own && u.Writes && (kind == spec.StorageShared || kind == spec.StoragePlugin) {
+		remote := kind == spec.StorageShared || kind == spec.StoragePlugin
+		if u.Own && u.Writes && remote {
 			names = append(names, u.Name)
 		}
 	}

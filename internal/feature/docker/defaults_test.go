@@ -40,7 +40,8 @@ func TestShown(t *testing.T) {
 		t.Errorf("defaults that nobody asked for: %s", text(u))
 	}
 	got := InsertDefaults(s)
-	if got.UpdateConfig.Order != "" || *got.TaskTemplate.RestartPolicy.Delay != 5*time.Second || *got.TaskTemplate.ContainerSpec.StopGracePeriod != 10*time.Second || got.TaskTemplate.ContainerSpec.Init != nil {
+	swarmTimes := *got.TaskTemplate.RestartPolicy.Delay == 5*time.Second && *got.TaskTemplate.ContainerSpec.StopGracePeriod == 10*time.Second
+	if got.UpdateConfig.Order != "" || !swarmTimes || got.TaskTemplate.ContainerSpec.Init != nil {
 		t.Errorf("with defaults: %s", text(got))
 	}
 	// Written back, either changes nothing.

@@ -241,7 +241,8 @@ func TestSwarmDefaults(t *testing.T) {
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(err, warnings)
 	}
-	if s.NamesOrder(true) || s.Replicas != 1 || s.RestartDelay != 5*time.Second || s.Task.Resources.Pids != -1 || s.Update.Parallelism != 1 {
+	swarmCounts := s.Replicas == 1 && s.Task.Resources.Pids == -1 && s.Update.Parallelism == 1
+	if s.NamesOrder(true) || !swarmCounts || s.RestartDelay != 5*time.Second {
 		t.Errorf("%s", text(s))
 	}
 }

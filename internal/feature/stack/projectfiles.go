@@ -132,10 +132,12 @@ func (p *Plan) fitLocalMount(ctx context.Context, v *Service, m *localMount, is 
 	nodes := p.disks.survey(ctx, constraints, m.Source, m.suits)
 	everywhere := len(nodes.lack) == 0 && !nodes.partial
 	global := v.Spec.Mode.Global != nil || v.Spec.Mode.GlobalJob != nil
-	missed := nodes.nowhere() || global && m.shipped && len(nodes.lack) > 0
+	globalLacks := global && m.shipped && len(nodes.lack) > 0
+	missed := nodes.nowhere() || globalLacks
 	if b, ok := p.objects.blobOf(m); ok {
 		// A service keeps a file of its node, which somebody may edit or renew there.
-		if uses(is, b) || missed || m.running == nil && !everywhere {
+		newAndPartial := m.running == nil && !everywhere
+		if uses(is, b) || missed || newAndPartial {
 			p.objects.send(v.Spec.TaskTemplate.ContainerSpec, m, b)
 			return nil
 		}

@@ -63,7 +63,8 @@ func common(names, others []string) string {
 func writes(s *shoalv1.Service) bool {
 	want, _ := api.ToServiceSpec(s.GetSpec()) // the managers have validated it
 	done := want.Job() && s.GetCompleted() == s.GetToComplete()
-	return s.GetRunning() > 0 || want.Scheduled() || client.Desired(s) > 0 && !done
+	awaitsReplicas := client.Desired(s) > 0 && !done
+	return s.GetRunning() > 0 || want.Scheduled() || awaitsReplicas
 }
 
 // keeps names the data that a service writes to after the deploy.

@@ -23,7 +23,8 @@ func (z *Zone) dependsOnProject(a *Asker, name string) bool {
 	member.Project = strangers.name
 	mine, exists := z.find(a, name, nil)
 	theirs, _ := z.find(&member, name, nil)
-	return exists && (len(mine) == 0 || len(theirs) == 0 || mine[0].name != theirs[0].name)
+	same := len(mine) > 0 && len(theirs) > 0 && mine[0].name == theirs[0].name
+	return exists && !same
 }
 
 // whenDescribed answers a query once its asker is described, or has waited in vain.

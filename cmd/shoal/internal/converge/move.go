@@ -32,7 +32,9 @@ func NewMoveView(c *cli.Env, quiet bool) *MoveView {
 // Show prints the state of a move.
 func (v *MoveView) Show(m *shoalv1.VolumeMove) {
 	line, same := client.MoveLine(m), v.phases[m.Id] == m.Phase+m.GetWaitsFor()
-	if v.quiet || same && (m.Phase != spec.MoveCopying || m.GetStalled() || line == v.last || !v.c.ErrIsTerminal() && time.Since(v.at) < logProgressEvery) {
+	progressed := m.Phase == spec.MoveCopying && !m.GetStalled() && line != v.last
+	due := progressed && (v.c.ErrIsTerminal() || time.Since(v.at) >= logProgressEvery)
+	if v.quiet || same && !due {
 		return
 	}
 	v.phases[m.Id], v.last, v.at = m.Phase+m.GetWaitsFor(), line, time.Now()

@@ -86,7 +86,8 @@ func (s *Streams) Assignments(ctx context.Context, req *shoalv1.AssignmentsReque
 			if err := stream.Send(msg); err != nil {
 				return err
 			}
-			if alive.Reset(s.cfg.Alive * pace.Stream(a.large)); rest > 0 {
+			alive.Reset(s.cfg.Alive * pace.Stream(a.large))
+			if rest > 0 {
 				alive.Reset(sleep.UntilBeat(rest))
 			}
 		}

@@ -31,7 +31,8 @@ func (c Cluster) uses(v *spec.Service) (out []use) {
 		u, ok := v.DataUse(m, 1)
 		kind := m.StorageKind()
 		mounted := slices.ContainsFunc(c.Copies, func(cp *shoalv1.VolumeCopy) bool { return cp.GetName() == u.Name && cp.GetMounted() })
-		if kind == "" && (mounted || v.Spec.Task.SingleWriter && spec.IsDirectory(u.Name)) {
+		exclusiveDirectory := v.Spec.Task.SingleWriter && spec.IsDirectory(u.Name)
+		if kind == "" && (mounted || exclusiveDirectory) {
 			kind = spec.StorageShared
 		}
 		if ok && kind != spec.StorageNone {
@@ -72,7 +73,10 @@ func (c Cluster) earlierRules(v *spec.Service) (text, hint string) {
 }
 
 func (c Cluster) directories(v *spec.Service) (text, hint string) {
-	names := c.named(v, func(u use) bool { return u.Own && u.Writes && u.kind == "" && spec.IsDirectory(u.Name) })
+	names := c.named(v, func(u use) bool {
+		localDirectory := u.kind == "" && spec.IsDirectory(u.Name)
+		return u.Own && u.Writes && localDirectory
+	})
 	if names == "" || !waits(v) {
 		return "", ""
 	}
@@ -121,7 +125,8 @@ func (c Cluster) nodesOf(v *spec.Service) []string {
 func (c Cluster) otherCopies(v *spec.Service) (text, hint string) {
 	for _, u := range c.uses(v) {
 		cp := c.written(u.Name, v.Spec.Name)
-		if cp == nil || !waits(v) || u.Writes && !v.Spec.Job() {
+		keepsWriting := u.Writes && !v.Spec.Job()
+		if cp == nil || !waits(v) || keepsWriting {
 			continue
 		}
 		elsewhere := slices.ContainsFunc(c.nodesOf(v), func(node string) bool { return node != cp.GetNode() })

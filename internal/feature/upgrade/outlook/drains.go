@@ -38,8 +38,9 @@ func (c Cluster) failingDrains() (out []Change) {
 	stay := map[string][]string{} // by the node's ID
 	for _, t := range c.Tasks {
 		sp := services[t.Service]
-		pinned := sp != nil && !sp.Job() && !sp.Global()
-		if t.Live() && (t.Service == "" || pinned && fitting[t.Service] < 2) {
+		replicated := sp != nil && !sp.Job() && !sp.Global()
+		pinned := replicated && fitting[t.Service] < 2
+		if t.Live() && (t.Service == "" || pinned) {
 			stay[t.Node] = append(stay[t.Node], t.Name)
 		}
 	}

@@ -101,8 +101,11 @@ func (w world) Empty(t *testing.T) {
 		}
 	}
 	for l := range strings.Lines(all.String()) {
-		if strings.Contains(l, "-ingress") || strings.Contains(l, "fwmark") || strings.Contains(l, "proto 84") || strings.Contains(l, "10.93.") || strings.Contains(l, "fd93:") || strings.Contains(l, "169.254.6") {
-			t.Errorf("left: %s", l)
+		for _, ours := range []string{"-ingress", "fwmark", "proto 84", "10.93.", "fd93:", "169.254.6"} {
+			if strings.Contains(l, ours) {
+				t.Errorf("left: %s", l)
+				break
+			}
 		}
 	}
 }

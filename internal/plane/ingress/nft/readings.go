@@ -127,8 +127,8 @@ func (d *Dataplane) reread(netns string, want ingress.State, seen *observation, 
 func (d *Dataplane) rereadRoutes(want ingress.State, seen *observation) error {
 	stamp, ok := d.cfg.Notices.At(d.cfg.HostNetns, "")
 	r, now := d.routes, time.Now()
-	if !ok || r == nil || now.After(r.due) || stamp.Since(r.stamp)&(nl.Links|nl.Addrs|nl.Routes|nl.Policies) != 0 ||
-		!slices.Equal(r.want.Ways, want.Ways) {
+	expired := !ok || r == nil || now.After(r.due)
+	if expired || stamp.Since(r.stamp)&(nl.Links|nl.Addrs|nl.Routes|nl.Policies) != 0 || !slices.Equal(r.want.Ways, want.Ways) {
 		d.routes, r = nil, &reading{stamp: stamp, want: ingress.State{Ways: want.Ways}}
 		if err := observeRoutes(d.cfg.Instance, want, &r.have); err != nil {
 			return err
