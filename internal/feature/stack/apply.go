@@ -32,12 +32,6 @@ type DeployOptions struct {
 	Progress func(service string, now client.Convergence)
 }
 
-// Apply makes what is planned, and says what it does. It returns the services that were made
-// or changed. It is [Plan.Deploy] with Detach.
-func (p *Plan) Apply(ctx context.Context, say func(string)) ([]*shoalv1.Service, error) {
-	return p.Deploy(ctx, DeployOptions{Detach: true, Say: say})
-}
-
 // deployment is one run of a plan.
 type deployment struct {
 	*Plan

@@ -2,7 +2,7 @@
 // defaults, so that either command can go on with what the other has made.
 //
 // [Load] reads the files, [File.Objects] says what they ask for in the words of Docker's API,
-// and [NewPlan] compares that with the cluster. [Plan.Apply] makes it so.
+// and [NewPlan] compares that with the cluster. [Plan.Deploy] makes the changes.
 //
 // # Map
 //

@@ -11,14 +11,6 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/stack/internal/reader"
 )
 
-// Limits of stack files. A stack beyond them is refused before it is expanded further.
-const (
-	MaxFile  = reader.MaxFile  // bytes of a file
-	MaxBytes = reader.MaxBytes // bytes of all files, with aliases and variables expanded
-	MaxDepth = reader.MaxDepth // lists and maps inside one another
-	MaxNodes = reader.MaxNodes // values of all files, with aliases and ranges of ports expanded
-)
-
 // Options say what to read.
 type Options struct {
 	Files []string          // paths; "-" is Stdin. Later ones change what earlier ones say
@@ -35,14 +27,11 @@ type Options struct {
 	Name string
 }
 
-// A Note says that keys of a file have no effect.
-type Note = reader.Note
-
 // File is what stack files say together.
 type File struct {
 	Project  *types.Project
-	Notes    []Note   // keys without effect
-	Warnings []string // what else a user should know
+	Notes    []reader.Note // keys without effect
+	Warnings []string      // what else a user should know
 
 	model     map[string]any // before it was bound to types
 	sources   reader.Sources

@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/shoalnet/shoal/internal/feature/stack/internal/reader"
 )
 
 // written puts files into a folder, and returns it.
@@ -180,7 +182,7 @@ func TestTooMuch(t *testing.T) {
 	for text, want := range map[string]string{
 		b.String(): "when its aliases are expanded",
 		"a: " + strings.Repeat("[", 5000) + strings.Repeat("]", 5000): ":1: ",
-		"a: " + strings.Repeat("x", MaxFile):                          "larger than 4 MiB",
+		"a: " + strings.Repeat("x", reader.MaxFile):                   "larger than 4 MiB",
 	} {
 		if _, err := asked(t, Options{Files: []string{"-"}, Stdin: strings.NewReader(text)}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60q: %v, want %q", text, err, want)

@@ -13,9 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
@@ -176,8 +174,8 @@ func look(ctx context.Context, c *client.Client, node string) (out cluster, err 
 
 // NewPlan compares objects with what the cluster has, and has the managers check the changes. It
 // changes nothing. It fails if something is missing or in the way, and then names all of that.
-func NewPlan(ctx context.Context, c *public.Client, o *Objects, s Settings) (*Plan, error) {
-	p, err := newPlan(ctx, typed.Plain[client.Client](c), o, s)
+func NewPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Plan, error) {
+	p, err := newPlan(ctx, c, o, s)
 	return p, p.withoutSecrets(err)
 }
 

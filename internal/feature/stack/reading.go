@@ -8,9 +8,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -29,8 +27,8 @@ func marked(posted string) string {
 }
 
 // IsCompose reports whether a stack was last deployed with [Options.Compose].
-func IsCompose(ctx context.Context, c *public.Client, stack string) (bool, error) {
-	services, err := typed.Plain[client.Client](c).Services(ctx)
+func IsCompose(ctx context.Context, c *client.Client, stack string) (bool, error) {
+	services, err := c.Services(ctx)
 	return isCompose(services, stack), err
 }
 

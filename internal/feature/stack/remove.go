@@ -11,9 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -25,11 +23,7 @@ var ErrNothing = errors.New("nothing found in stack")
 // ended, which takes as long as their grace periods allow. Without, a stack of the same name
 // can be deployed at once all the same: the managers wait for what is ending. say is told of
 // each object.
-func Delete(ctx context.Context, c *public.Client, stack string, wait bool, say func(string)) error {
-	return deleteStack(ctx, typed.Plain[client.Client](c), stack, wait, say)
-}
-
-func deleteStack(ctx context.Context, c *client.Client, stack string, wait bool, say func(string)) error {
+func Delete(ctx context.Context, c *client.Client, stack string, wait bool, say func(string)) error {
 	now, err := look(ctx, c, "")
 	if err != nil {
 		return err

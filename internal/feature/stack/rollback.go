@@ -13,9 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -40,16 +38,15 @@ func (f *formerDeploy) removes(service string) bool {
 
 // NewRollback returns the plan that undoes a stack's last deploy or rollback, and the time at which that began. After a
 // rollback that has failed, the plan continues that one. Like [NewPlan], it changes nothing.
-func NewRollback(ctx context.Context, c *public.Client, stack string) (*Plan, time.Time, error) {
+func NewRollback(ctx context.Context, c *client.Client, stack string) (*Plan, time.Time, error) {
 	if err := spec.ValidateName("stack", stack); err != nil {
 		return nil, time.Time{}, err
 	}
-	plain := typed.Plain[client.Client](c)
-	f, err := plain.Control.ShowFormerDeploy(ctx, &shoalv1.ShowFormerDeployRequest{Stack: stack})
+	f, err := c.Control.ShowFormerDeploy(ctx, &shoalv1.ShowFormerDeployRequest{Stack: stack})
 	if err != nil {
-		return nil, time.Time{}, whyNoRollback(ctx, plain, stack, err)
+		return nil, time.Time{}, whyNoRollback(ctx, c, stack, err)
 	}
-	p, err := newPlan(ctx, plain, formerObjects(f), Settings{})
+	p, err := newPlan(ctx, c, formerObjects(f), Settings{})
 	return p, time.UnixMilli(f.GetUntilMs()), err
 }
 

@@ -13,8 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/feature/stack"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -104,7 +102,7 @@ func (s *site) create(ctx context.Context, kind string, text []byte) (name, id s
 
 // clear removes the stack.
 func (s *site) clear(ctx context.Context) error {
-	if err := stack.Delete(ctx, typed.Of[public.Client](s.api), stackName, true, func(string) {}); !errors.Is(err, stack.ErrNothing) {
+	if err := stack.Delete(ctx, s.api, stackName, true, func(string) {}); !errors.Is(err, stack.ErrNothing) {
 		return err
 	}
 	return nil

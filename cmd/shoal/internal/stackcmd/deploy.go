@@ -13,12 +13,10 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/stack"
 )
@@ -80,7 +78,7 @@ status is 0 only if all services run as the files say.`,
 			if cmd.Flags().Changed("compose") {
 				s.EndCompose = !compose
 			} else { // a mistake in the files is named even without an answer, and the plan asks again
-				compose, _ = stack.IsCompose(cmd.Context(), typed.Of[public.Client](c.API()), args[0])
+				compose, _ = stack.IsCompose(cmd.Context(), c.API(), args[0])
 			}
 			f, err := loadStack(c, cmd, stack.Options{Files: files, Compose: compose, Name: args[0]})
 			if err != nil {
@@ -93,7 +91,7 @@ status is 0 only if all services run as the files say.`,
 			if auth {
 				s.Auth = logins.ForImage
 			}
-			plan, err := stack.NewPlan(cmd.Context(), typed.Of[public.Client](c.API()), o, s)
+			plan, err := stack.NewPlan(cmd.Context(), c.API(), o, s)
 			if err != nil {
 				return err
 			}

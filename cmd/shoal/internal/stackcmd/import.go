@@ -8,9 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
@@ -38,7 +36,7 @@ directories, without starting them, and prints the commands that do.`,
 			if err != nil {
 				return err
 			}
-			plan, err := stack.NewPlan(cmd.Context(), typed.Of[public.Client](c.API()), s.Objects, stack.Settings{Resolve: stack.ResolveNever, Import: true})
+			plan, err := stack.NewPlan(cmd.Context(), c.API(), s.Objects, stack.Settings{Resolve: stack.ResolveNever, Import: true})
 			if err != nil {
 				return err
 			}

@@ -6,9 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
@@ -26,7 +24,7 @@ failed: then it tries again. The exit status is 0 only if the restored services 
 			if o.Timeout < 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--timeout %s is negative: use a duration like 5m", o.Timeout))
 			}
-			plan, until, err := stack.NewRollback(cmd.Context(), typed.Of[public.Client](c.API()), args[0])
+			plan, until, err := stack.NewRollback(cmd.Context(), c.API(), args[0])
 			if err != nil {
 				return err
 			}

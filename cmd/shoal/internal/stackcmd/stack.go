@@ -11,13 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/servicecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
@@ -39,7 +37,7 @@ func stackRm(c *cli.Env) *cobra.Command {
 			var errs []error
 			for _, name := range args {
 				tasks, _ := tasksOfStack(cmd.Context(), c, name) // only for the warning
-				err := stack.Delete(cmd.Context(), typed.Of[public.Client](c.API()), name, !detach, func(line string) { fmt.Fprintln(c.Out, line) })
+				err := stack.Delete(cmd.Context(), c.API(), name, !detach, func(line string) { fmt.Fprintln(c.Out, line) })
 				if errors.Is(err, stack.ErrNothing) { // as in Docker, that is no failure
 					fmt.Fprintln(c.Err, output.Capital(err.Error()))
 					continue
