@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/internal/lab"
-	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 )
 
 // stackFile is one stack in a lab, and the directory with its files.
@@ -443,36 +442,4 @@ services: {web: {image: "%s", deploy: {update_config: {monitor: 100ms}, placemen
 	f.ok("node1", "shoal svc update --force st_web")
 	f.ok("node1", "%s", deploy)
 	runs("4")
-}
-
-// TestDeployWithOlderManagers: today's command takes over a stack of managers that can't check a plan.
-func TestDeployWithOlderManagers(t *testing.T) {
-	long(t)
-	t.Parallel()
-	old := versionstest.Build(t, repo, versionstest.Levels[7], "shoal", "")
-	f := stackFile{stackLab(t, "do", lab.Options{Binary: old}), "st", t.TempDir()}
-	const file = `services: {a: {<<: *web, ports: ["%d:80"], configs: [c]}, b: {<<: *web, ports: ["%d:80"], depends_on: [a]}}
-networks: {default: {attachable: true, driver_opts: {mtu: "1400"}, ipam: {config: [{subnet: 10.88.0.0/24}]}}}
-configs: {c: {file: ./c}}`
-	f.file("c", "one")
-	f.write(file, 8181, 8182)
-	f.deploy("", 0)
-	today := func(code int, text string) {
-		t.Helper()
-		r := f.on("node1", words(fmt.Sprintf("%s/shoal stack deploy --resolve-image never -c %s/stack.yml st", bin, f.dir))...)
-		if r.code != code || !strings.Contains(r.out+r.err, text) {
-			t.Fatalf("exit status %d, want %d and %q:\n%s%s", r.code, code, text, r.out, r.err)
-		}
-	}
-	tasks := f.ids("a")
-	today(0, "Updating service st_a") // the older command wrote an order that the file doesn't name
-	f.keeps("a", tasks)
-	today(0, "Nothing has changed")
-	f.write(file, 8182, 8181)
-	today(0, "the managers can't check the whole plan")
-	f.write(file, 8181, 8181)
-	today(1, "port 8181/tcp is published by service")
-	f.answers(8182, "a")
-	f.file("c", "two")
-	today(1, "a new version needs all managers at feature level 8")
 }

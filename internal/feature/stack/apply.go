@@ -263,13 +263,13 @@ func (d *deployment) send(ctx context.Context, v *servicePlan, take, leave []por
 	gently := true
 	for try := 1; ; try++ {
 		s, err := d.sendOnce(ctx, v, take, leave, gently)
-		switch code := connect.CodeOf(err); {
+		code := connect.CodeOf(err)
+		refused := code == connect.CodeFailedPrecondition || code == connect.CodeInvalidArgument
+		switch {
 		case err == nil || try == sendTries:
 		case code == connect.CodeAborted:
 			continue
-		// Older managers can't move a route in one step, and the new spec may rule out a route that the service lends.
-		case gently && (movesRoutes(take) || len(d.lent(v.is)) > 0) &&
-			(code == connect.CodeFailedPrecondition || code == connect.CodeInvalidArgument):
+		case gently && refused && len(d.lent(v.is)) > 0: // the new spec may rule out a route that the service lends
 			gently = false
 			continue
 		}

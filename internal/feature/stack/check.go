@@ -26,7 +26,7 @@ func (p *Plan) check(ctx context.Context, now cluster) error {
 		return err
 	}
 	switch connect.CodeOf(err) {
-	case connect.CodeUnimplemented, connect.CodeFailedPrecondition, connect.CodePermissionDenied, connect.CodeResourceExhausted:
+	case connect.CodeFailedPrecondition, connect.CodePermissionDenied, connect.CodeResourceExhausted:
 		p.Warnings = append(p.Warnings, "the managers can't check the whole plan in advance, so they may still refuse a part of it: "+client.Message(err))
 		refused, err = p.clashes(now), nil
 	}
@@ -170,7 +170,7 @@ func (p *Plan) byObject() (map[string]networkRequest, map[object]Blob) {
 }
 
 // clashes returns the services whose published ports are taken. That is the most common refusal,
-// and the only one that is checked for managers that can't try a plan.
+// and the only one that is checked if the managers refuse to try a plan.
 func (p *Plan) clashes(now cluster) map[object]error {
 	held, refused := now.published(), map[object]error{}
 	for number, list := range held {

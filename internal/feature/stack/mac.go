@@ -9,7 +9,6 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -43,7 +42,7 @@ func (p *Plan) chooseMACs(v Service, out *spec.ServiceSpec, now cluster) (warnin
 			return nil, fmt.Errorf("%q is not a MAC address: correct it, or remove it", c.text)
 		}
 		out.Networks[at].MAC = mac.String()
-		if err := p.mayChoose(v, *out, levels.Surroundings, "mac_address"); err != nil {
+		if err := mayChoose(v, *out, "mac_address"); err != nil {
 			return nil, err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/conceal"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/spec"
@@ -31,10 +30,6 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	case err != nil:
 		return ch, err
 	case is == nil:
-		if p.settings.Import && !n.Attachable && !want.Unattachable {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("network %s becomes attachable, so workers can attach containers "+
-				"to it: to prevent that, upgrade all managers to feature level %d before the import", n.Name, unattachableLevel))
-		}
 		return ch, nil
 	}
 	want.Unattachable = !n.Attachable // a file that doesn't ask for it also accepts an imported network
@@ -109,9 +104,6 @@ func multicastText(n spec.Network) string {
 
 func isIPv6(subnet string) bool { return strings.Contains(subnet, ":") }
 
-// unattachableLevel is the feature level from which a network can be closed to the containers of workers.
-const unattachableLevel = levels.Attach
-
 // networkRequest returns the request that creates a network. As in Docker, a bridge is on this node. An imported
 // network is attachable only if it was on the swarm.
 func (p *Plan) networkRequest(n networkRequest) (*shoalv1.CreateNetworkRequest, error) {
@@ -122,10 +114,8 @@ func (p *Plan) networkRequest(n networkRequest) (*shoalv1.CreateNetworkRequest, 
 	if req.Driver == spec.DriverBridge {
 		req.Node = p.node
 	}
-	req.Unattachable = p.settings.Import && !n.Attachable && p.level >= unattachableLevel
-	if p.level >= levels.Engines {
-		req.Asked = docker.AskedAt(n, int(p.level))
-	}
+	req.Unattachable = p.settings.Import && !n.Attachable
+	req.Asked = docker.AskedAt(n, p.level)
 	return req, nil
 }
 

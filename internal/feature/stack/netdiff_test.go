@@ -39,18 +39,15 @@ func TestAttachable(t *testing.T) {
 	closed := networkRequest{Name: "app", Driver: "overlay"}
 	open := networkRequest{Name: "app", Driver: "overlay", Attachable: true}
 	for name, c := range map[string]struct {
-		network          networkRequest
-		imports          bool
-		level            int
-		attachable, warn bool
+		network             networkRequest
+		imports, attachable bool
 	}{
-		"import":                    {closed, true, unattachableLevel, false, false},
-		"import, attachable":        {open, true, unattachableLevel, true, false},
-		"import into older cluster": {closed, true, unattachableLevel - 1, true, true},
-		"stack file":                {closed, false, unattachableLevel, true, false},
+		"import":             {closed, true, false},
+		"import, attachable": {open, true, true},
+		"stack file":         {closed, false, true},
 	} {
-		p := &Plan{objects: &Objects{}, settings: Settings{Import: c.imports}, level: c.level}
-		if _, err := p.network(c.network, nil); err != nil || (len(p.Warnings) > 0) != c.warn {
+		p := &Plan{objects: &Objects{}, settings: Settings{Import: c.imports}}
+		if _, err := p.network(c.network, nil); err != nil || len(p.Warnings) > 0 {
 			t.Errorf("%s: %v, with the warnings %q", name, err, p.Warnings)
 		}
 		if req, err := p.networkRequest(c.network); err != nil || req.Unattachable == c.attachable {

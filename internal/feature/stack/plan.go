@@ -435,9 +435,6 @@ func (p *Plan) blob(ctx context.Context, b Blob, now cluster) (Change, error) {
 	case len(ch.Fields) == 0:
 	case p.settings.Import:
 		return ch, fmt.Errorf("it has other data here: to replace them, use %s", advice.ReplaceBlob.For(b.Kind, b.Name))
-	case p.level < client.VersionsLevel:
-		return ch, fmt.Errorf("%[1]s %[2]s has other data in the cluster, and a new version needs all managers at feature "+
-			"level %[3]d: upgrade them, or give the new %[1]s another name with 'name:', such as %[2]s_2", b.Kind, b.Name, client.VersionsLevel)
 	default:
 		resp, err := p.c.Control.ReplaceBlob(ctx, &shoalv1.ReplaceBlobRequest{Blob: b.message(), DryRun: true})
 		if err != nil {
@@ -625,9 +622,6 @@ func (p *Plan) service(ctx context.Context, v Service, now cluster) (out spec.Se
 	}
 	if p.objects.file != nil {
 		out.Docker = p.objects.file.markReading(out.Docker)
-	}
-	if p.level < docker.PostedLevel {
-		out.Docker = ""
 	}
 	if err := p.takeImagePort(ctx, &out); err != nil {
 		return out, nil, v.located(err)

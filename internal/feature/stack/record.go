@@ -10,7 +10,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -24,9 +23,9 @@ type recorder struct {
 	begun   bool
 }
 
-// newRecorder returns nil for an import, and if the cluster can't keep records.
+// newRecorder returns nil for an import.
 func (p *Plan) newRecorder(warn func(string)) *recorder {
-	if p.objects.Stack == "" || p.settings.Import || p.level < levels.Deploys {
+	if p.objects.Stack == "" || p.settings.Import {
 		return nil
 	}
 	req := &shoalv1.NoteDeployRequest{Stack: p.objects.Stack, Step: api.DeployBegin, Pruned: slices.Sorted(maps.Keys(p.pruned))}
@@ -117,7 +116,5 @@ func (r *recorder) end(ctx context.Context, detached bool, failure error) error 
 // forgetDeploy drops the record of a stack that has no service left. The managers usually drop it with the last service,
 // so a failure is ignored.
 func forgetDeploy(ctx context.Context, c *client.Client, stack string) {
-	if info, err := c.Local.Info(ctx, &shoalv1.InfoRequest{}); err == nil && info.GetClusterLevel() >= levels.Deploys {
-		_, _ = c.Control.NoteDeploy(ctx, &shoalv1.NoteDeployRequest{Stack: stack, Step: api.DeployForget})
-	}
+	_, _ = c.Control.NoteDeploy(ctx, &shoalv1.NoteDeployRequest{Stack: stack, Step: api.DeployForget})
 }

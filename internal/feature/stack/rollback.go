@@ -14,7 +14,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -56,14 +55,9 @@ func whyNoRollback(ctx context.Context, c *client.Client, stack string, err erro
 		return err
 	}
 	services, unlisted := c.Services(ctx)
-	info, unknown := c.Local.Info(ctx, &shoalv1.InfoRequest{})
-	switch {
-	case unlisted != nil || unknown != nil:
-	case !slices.ContainsFunc(services, func(s *shoalv1.Service) bool { return s.GetSpec().GetLabels()[LabelStack] == stack }):
+	ofStack := func(s *shoalv1.Service) bool { return s.GetSpec().GetLabels()[LabelStack] == stack }
+	if unlisted == nil && !slices.ContainsFunc(services, ofStack) {
 		return connect.NewError(connect.CodeNotFound, fmt.Errorf("stack %s has no service to roll back: 'shoal stack ls' lists the stacks", stack))
-	case info.GetClusterLevel() < levels.Deploys:
-		return fmt.Errorf("stack %s has no former deploy to return to: the managers keep one from feature level %d on, and "+
-			"the cluster is at level %d: deploy the former files instead", stack, levels.Deploys, info.GetClusterLevel())
 	}
 	return err
 }

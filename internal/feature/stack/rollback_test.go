@@ -1,13 +1,11 @@
 package stack
 
 import (
-	"errors"
 	"reflect"
 	"testing"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -53,16 +51,5 @@ func TestNewLoginIsNoChangeToRollBack(t *testing.T) {
 		if got := v.getsOtherSpec(); got != want {
 			t.Errorf("with %s: %t", image, got)
 		}
-	}
-}
-
-// The plan has no client, so a call of the managers would panic.
-func TestDeployNeedsNoRecordAtALowerLevel(t *testing.T) {
-	v := &servicePlan{name: "shop_web", file: &Service{}}
-	p := &Plan{objects: &Objects{Stack: "shop"}, order: []*servicePlan{v}, level: levels.Deploys - 1}
-	r := p.newRecorder(func(text string) { t.Errorf("warning: %s", text) })
-	r.before(t.Context(), v.change())
-	if err := errors.Join(r.beginRollback(t.Context()), r.end(t.Context(), false, nil)); err != nil {
-		t.Error(err)
 	}
 }

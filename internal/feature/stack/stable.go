@@ -71,18 +71,16 @@ func (p *Plan) chooseAddresses(v Service, out *spec.ServiceSpec, now cluster) er
 		}
 		out.Networks[i].ReplicaAddrs = append(out.Networks[i].ReplicaAddrs, addr)
 	}
-	return p.mayChoose(v, *out, spec.LevelStableAddresses, "ipv4_address and ipv6_address")
+	return mayChoose(v, *out, "ipv4_address and ipv6_address")
 }
 
 // mayChoose says why a service can't have the addresses of a spec, which some keys have chosen.
-func (p *Plan) mayChoose(v Service, s spec.ServiceSpec, level int, keys string) error {
+func mayChoose(v Service, s spec.ServiceSpec, keys string) error {
 	switch err := s.Validate(); {
 	case err != nil:
 		return fmt.Errorf("%w; or remove %s", err, keys)
 	case v.Canary != nil:
 		return fmt.Errorf("the two versions of a canary can't share an address: remove the canary, or %s", keys)
-	case p.level < level:
-		return fmt.Errorf("a chosen address needs feature level %d on all nodes: upgrade Shoal on them, or remove %s", level, keys)
 	}
 	return nil
 }
@@ -92,7 +90,7 @@ func (p *Plan) mayChoose(v Service, s spec.ServiceSpec, level int, keys string) 
 func (p *Plan) sparing(s spec.ServiceSpec, now cluster) *shoalv1.ServiceSpec {
 	s = s.Clone()
 	for _, v := range p.order {
-		if v.file == nil || !v.updated || !v.want.AsksStableAddresses() || p.level < spec.LevelStableAddresses {
+		if v.file == nil || !v.updated || !v.want.AsksStableAddresses() {
 			continue
 		}
 		for _, c := range v.file.chosen {

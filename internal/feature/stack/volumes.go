@@ -147,7 +147,7 @@ func (c *volumeCheck) nodesWith(ctx context.Context, v *servicePlan, name *regex
 			nodes[cp.Node] = true
 		}
 	}
-	if v.is != nil { // the managers learn of a volume a moment later, and older ones never
+	if v.is != nil { // the managers learn of a volume a moment later
 		tasks, err := c.c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: v.is.Id, All: true})
 		if err != nil {
 			return nil, err
