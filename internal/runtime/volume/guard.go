@@ -101,8 +101,15 @@ func (s *Store) lost(name string) bool {
 	if !guarded {
 		return false
 	}
-	inode, empty, found := s.look(name)
-	return !found || empty && (g.Filled || inode != g.Inode)
+	return g.misses(s.look(name))
+}
+
+// misses reports whether the result of a look means that the guarded data is gone.
+func (g guard) misses(inode uint64, empty, found bool) bool {
+	if !found {
+		return true
+	}
+	return empty && (g.Filled || inode != g.Inode)
 }
 
 // keepLost makes sure that a lost volume stays lost if it is created anew, perhaps with the same inode. s.mu is held.
@@ -115,9 +122,10 @@ func (s *Store) Guard(idle map[string]bool) error {
 	defer s.mu.Unlock()
 	next := map[string]guard{}
 	for name, idle := range idle {
-		if s.lost(name) {
-			next[name] = s.guards()[name]
-		} else if inode, empty, found := s.look(name); found {
+		inode, empty, found := s.look(name) // once: a volume that vanished between two looks would lose its guard
+		if g, guarded := s.guards()[name]; guarded && g.misses(inode, empty, found) {
+			next[name] = g
+		} else if found {
 			next[name] = guard{inode, idle && !empty}
 		}
 	}

@@ -59,3 +59,25 @@ func TestGuard(t *testing.T) {
 		})
 	}
 }
+
+// TestGuardOfAVolumeThatVanishesMeanwhile: the disk goes away while the managers' list arrives.
+func TestGuardOfAVolumeThatVanishesMeanwhile(t *testing.T) {
+	s := &Store{Dir: filepath.Join(t.TempDir(), "volumes")}
+	guard := func() error { return s.Guard(map[string]bool{"pg": false}) }
+	_, _, err := s.Create("pg", nil, "")
+	if err := errors.Join(err, guard()); err != nil {
+		t.Fatal(err)
+	}
+	for round := range 300 {
+		gone := make(chan error, 1)
+		go func() { gone <- os.Rename(s.Dir, s.Dir+".away") }()
+		for len(gone) == 0 && err == nil {
+			err = guard()
+		}
+		err = errors.Join(err, <-gone)
+		if lost := s.Lost(); err != nil || len(lost) != 1 {
+			t.Fatalf("round %d: lost %v, %v; want pg", round, lost, err)
+		}
+		err = os.Rename(s.Dir+".away", s.Dir)
+	}
+}
