@@ -61,7 +61,11 @@ func find(all []*release, version string) *release {
 	return nil
 }
 
-// inTree runs a shell script in a fresh copy of the release's source. $TOP is the current repository there.
+// findState sets $STATE. Releases up to 1.1.0 have the package in control/state.
+const findState = "STATE=internal/state; [ -d $STATE ] || STATE=control/state\n"
+
+// inTree runs a shell script in a fresh copy of the release's source. $TOP is the current repository there, and $STATE
+// the folder of the release's package state.
 func (r *release) inTree(script string, env ...string) error {
 	top, err := os.Getwd()
 	if err != nil {
@@ -72,7 +76,7 @@ func (r *release) inTree(script string, env ...string) error {
 		return err
 	}
 	defer os.RemoveAll(tree)
-	cmd := exec.Command("sh", "-ec", `git -C "$TOP" archive `+r.commit+" | tar x\n"+script)
+	cmd := exec.Command("sh", "-ec", `git -C "$TOP" archive `+r.commit+" | tar x\n"+findState+script)
 	cmd.Dir = tree
 	cmd.Env = slices.Concat(os.Environ(), env, []string{"TOP=" + top, "CGO_ENABLED=0", "GOWORK=off"})
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -88,7 +92,7 @@ func (r *release) build(name, source string) (string, error) {
 		return path, err
 	}
 	return path, r.inTree(`
-		if [ -n "$SOURCE" ]; then mkdir "cmd/$NAME"; cp "$TOP/$SOURCE" "cmd/$NAME"; fi
+		if [ -n "$SOURCE" ]; then mkdir "cmd/$NAME"; sed "s#/internal/state\"#/$STATE\"#" "$TOP/$SOURCE" >"cmd/$NAME/main.go"; fi
 		go build -trimpath -buildvcs=false -ldflags "-X main.version=old" -o "$TO" "./cmd/$NAME"`,
 		"NAME="+name, "SOURCE="+source, "TO="+path)
 }

@@ -60,7 +60,7 @@ func logsOfTests(r *release) ([]recordings.Log, error) {
 	defer os.Remove(file.Name())
 	defer file.Close()
 	err = r.inTree(`
-		cd internal/state
+		cd $STATE
 		sed -i 's/^func (s \*State) Apply(/func (s *State) applyUnrecorded(/' *.go
 		cp "$TOP/`+ownDir+`/testdata/hook.go" .
 		go test -trimpath -vet=off -short -parallel 1 -skip 'Newest|Recorded|StaysSmall' . -rapid.checks 6 -rapid.seed 1`,

@@ -1,5 +1,5 @@
 // Command player is built in the tree of a release, so it uses only what all releases have. It applies commands with that
-// release's control/state. Each JSON request on its input gets one answer.
+// release's package state. Each JSON request on its input gets one answer.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/shoalnet/shoal/control/state"
+	"github.com/shoalnet/shoal/internal/state"
 )
 
 type request struct {
