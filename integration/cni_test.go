@@ -309,11 +309,10 @@ func TestAttachOnFullDisk(t *testing.T) {
 	s.nothingAttached(30 * time.Second)
 }
 
-// TestDowngradeWithContainers: the first version that attaches containers takes over those of today's, and
-// the other way.
+// TestDowngradeWithContainers: the last release takes over the containers of today's build, and the other way.
 func TestDowngradeWithContainers(t *testing.T) {
 	long(t)
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.Levels[6], "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old) // node1 keeps the cluster at its level
 	s = own(t, "cnidown", lab.Options{Nodes: 2, Managers: 2, Binary: s.Binary})

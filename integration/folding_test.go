@@ -92,12 +92,12 @@ func TestFoldingChangesOnlySpeed(t *testing.T) {
 	p.compareRules()
 }
 
-// TestFoldingBesideARelease: a node that can't fold or reuse outer connections gets neither, before and after a rollback.
+// TestFoldingBesideARelease: a stream stays folded and unreadable through an upgrade, and through a rollback.
 func TestFoldingBesideARelease(t *testing.T) {
 	versionstest.Need(t)
 	needFastPath(t)
 	t.Parallel()
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.One, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	w := newFoldLab(own(t, "fr", lab.Options{Nodes: 2, Managers: 1, Binary: s.Binary}))
@@ -107,10 +107,10 @@ func TestFoldingBesideARelease(t *testing.T) {
 	w.ok("node1", "shoal net update --opt encrypted --timeout %s app", slow(time.Minute))
 	w.listenIn()
 	l := w.watch()
-	w.await("beside the release", l, false)
+	w.await("beside the release", l, true)
 	w.install(old)
 	w.restart("node2")
-	w.await("after a rollback", l, false)
+	w.await("after a rollback", l, true)
 	w.install(now)
 	w.restart("node2", "node1")
 	w.await("after the upgrade", l, true)

@@ -65,7 +65,7 @@ func TestUpgradeKeepsUnnamedVolumes(t *testing.T) {
 	versionstest.Need(t)
 	t.Parallel()
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
-	s.install(versionstest.Build(t, repo, versionstest.Levels[len(versionstest.Levels)-1], "shoal", ""))
+	s.install(versionstest.Shoal(t, repo))
 	s = own(t, "unnamed", lab.Options{Nodes: 2, Containers: true, Binary: s.Binary})
 	s.loadDatabase()
 	const create = "shoal svc create --update-monitor 0s --restart-delay 10ms --name "

@@ -12,10 +12,10 @@ import (
 	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 )
 
-// TestUpgradeIntoTheMesh takes a cluster of a release without them to encryption and into the mesh. Both wait for the last worker.
+// TestUpgradeIntoTheMesh encrypts a network and enables the mesh while a worker still runs the last release.
 func TestUpgradeIntoTheMesh(t *testing.T) {
 	long(t)
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.BeforeMesh, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	s = own(t, "meshup", lab.Options{Nodes: 4, Managers: 1, Binary: s.Binary})
@@ -33,14 +33,13 @@ func TestUpgradeIntoTheMesh(t *testing.T) {
 		}
 		return nil
 	})
-	s.fails("node1", "node3", "shoal cluster update --mesh")
-	s.fails("node1", "node3", "shoal net update --opt encrypted app")
 	line.echo(8000)
 
-	s.restart("node3")
 	s.ok("node1", "shoal net update --opt encrypted app")
 	line.echo(8000)
 	s.ok("node1", "shoal cluster update --mesh")
+	line.echo(8000)
+	s.restart("node3")
 	line.echo(8000)
 	for _, command := range []string{"svc ps web", "net inspect app", "info", "exec c true", "doctor"} {
 		s.eventually(slow(30*time.Second), func() error {

@@ -20,13 +20,7 @@ import (
 func TestReleased(t *testing.T) {
 	versionstest.Need(t)
 	t.Parallel()
-	for _, commit := range []string{versionstest.Released, versionstest.BeforeMesh, versionstest.BeforeOne, versionstest.One, versionstest.LastReleased} {
-		t.Run(commit, func(t *testing.T) { fromRelease(t, commit) })
-	}
-}
-
-func fromRelease(t *testing.T, commit string) {
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, commit, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	s = own(t, "rel", lab.Options{Nodes: 1, Binary: s.Binary})

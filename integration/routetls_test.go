@@ -2,16 +2,13 @@ package integration
 
 import (
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
 	"github.com/shoalnet/shoal/internal/lab"
-	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 )
 
 // awaitCurl waits until curl on node1 gets an answer from a node's proxy whose body and status end with want.
@@ -57,29 +54,16 @@ func TestRouteChallengeOnPort443(t *testing.T) {
 	s.wantIn("the message", failure("wrong.shop.org"), "on port 443", "challenge=dns", "--challenge http")
 }
 
-// TestRouteClientCertificates asks curl for certificates, while a worker is upgraded, and downgraded without its manager.
+// TestRouteClientCertificates asks curl for certificates, also after the authority has changed.
 func TestRouteClientCertificates(t *testing.T) {
-	versionstest.Need(t)
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.One, "shoal", "")
 	s := own(t, "routeca", lab.Options{Nodes: 2, Managers: 1})
-	restart := func(node, binary string) {
-		t.Helper()
-		s.Binary = binary
-		if err := errors.Join(s.KillAgent(node), s.Start(t.Context(), node)); err != nil {
-			t.Fatal(err)
-		}
-	}
 	ca, next := certpemtest.Valid(), certpemtest.Valid()
 	cert := s.tempFile("cert.pem", certpemtest.File(certpemtest.Signed(ca, x509.Certificate{DNSNames: []string{"client"}})))
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal secret create ca %s", s.tempFile("cert.pem", "\ufeff"+strings.ReplaceAll(string(ca.Chain), "\n", "\r\n")))
-	restart("node2", old)
 	s.whoami("shop", 1, "--network app --constraint node.name==node1 --route a.test:80 --route open.test:80")
 	s.awaitCurl(2, "200", "https://a.test/admins")
-	guard := now + " svc update --route-add a.test/admin:80,match=partial,client-ca=ca shop"
-	s.fails("node1", "node node2 would ignore the client-ca", "%s", guard)
-	restart("node2", now)
-	s.eventually(slow(30*time.Second), func() error { _, err := s.Lab.Run(t.Context(), "node1", words(guard)...); return err })
+	s.ok("node1", "shoal svc update --route-add a.test/admin:80,match=partial,client-ca=ca shop")
 	for node := 1; node <= 2; node++ {
 		s.awaitCurl(node, "200", "--cert", cert, "https://a.test/admins")
 		s.awaitCurl(node, "200", "--cert", cert, "--tls-max", "1.2", "https://a.test/admins")
@@ -91,16 +75,6 @@ func TestRouteClientCertificates(t *testing.T) {
 	s.fails("node1", "private key", "shoal secret update ca %s", s.tempFile("cert.pem", certpemtest.File(next)))
 	s.ok("node1", "shoal secret update ca %s", s.tempFile("cert.pem", string(next.Chain)))
 	s.awaitCurl(2, "403", "--cert", cert, "https://a.test/admins")
-
-	s.eventually(slow(time.Minute), func() error {
-		_, err := s.Lab.Run(t.Context(), "node2", "grep", "-q", "client-ca", filepath.Join(s.NodeList[1].Dir, "data", "assignment.json"))
-		return err
-	})
-	if err := s.KillAgent("node1"); err != nil {
-		t.Fatal(err)
-	}
-	restart("node2", old)
-	s.awaitCurl(2, "000", "https://a.test/admins")
 }
 
 // TestRouteFaultsAreNamed has nginx behind routes with a wrong scheme, and a node that rejects the proxy's connections.

@@ -26,7 +26,7 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 
 func upgradeUnderTraffic(t *testing.T, flags string) {
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
-	s.install(versionstest.Build(t, repo, versionstest.BeforeMesh, "shoal", ""))
+	s.install(versionstest.Shoal(t, repo))
 	st := newStage(own(t, "keep", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual, Binary: s.Binary}), flags)
 
 	var busy, idle []func() bool

@@ -111,7 +111,7 @@ func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	const oldLevel = state.Level - 1
 	const needsLevel = "shoal svc update --route-add http://web.test:80,without=allow web"
-	now, old := filepath.Join(bin, "shoal"), versionstest.Build(t, repo, versionstest.LastReleased, "shoal", "")
+	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
 	s = own(t, "upgr", lab.Options{Nodes: 4, Managers: 3, Binary: s.Binary})

@@ -12,8 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/lab"
-	"github.com/shoalnet/shoal/internal/testkit/versionstest"
 )
 
 // holders returns the names of the nodes whose disks have a volume, or a part of a copy of it.
@@ -160,37 +158,5 @@ volumes: {data: {}}
 		if r := s.in(fmt.Sprintf(stack, step[0]), "node1", words("shoal stack deploy -q --resolve-image never -c - st")...); r.code != 0 || r.err != step[1] {
 			t.Errorf("deploy on %s: exit status %d, %q, want %q", step[0], r.code, r.err, step[1])
 		}
-	}
-}
-
-// TestVolumesOfAnEarlierVersion upgrades a cluster that has a service with a volume.
-func TestVolumesOfAnEarlierVersion(t *testing.T) {
-	long(t)
-	t.Parallel()
-	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
-	s.install(versionstest.Build(t, repo, versionstest.Released, "shoal", ""))
-	s = own(t, "vu", lab.Options{Nodes: 2, Containers: true, Binary: s.Binary})
-	image := boxWith(t, needContainers(t), nil).archive(t, "box:1")
-	for _, n := range s.Nodes() {
-		s.ok("node1", "shoal image load -i %s --node %s", image, n.Name)
-	}
-	s.ok("node1", "shoal svc create --name db --stop-grace-period 100ms --update-monitor 100ms --mount source=data,target=/data box:1 "+
-		"'echo started >> /data/starts; exec busybox nc -ll -p 80 -e true'")
-	first := s.runsOnce("db")
-	s.ok("node1", "shoal run -d --node %s -- sleep 1000", first.NodeName)
-
-	s.install(filepath.Join(bin, "shoal"))
-	s.restart("node2")
-	s.restart("node1")
-	s.eventually(slow(time.Minute), func() error {
-		return contains(s.ok("node1", "shoal upgrade check"), "Nothing changes")
-	})
-	s.says("shoal doctor", "every replica has its data")
-	if now := s.runsOnce("db"); now.ID != first.ID {
-		t.Errorf("the replica was replaced by %s", now.Name)
-	}
-	s.ok("node1", "shoal svc update --force db")
-	if got := s.holders("data"); !slices.Equal(got, []string{first.NodeName}) {
-		t.Errorf("the replica was on %s, and %v have its volume", first.NodeName, got)
 	}
 }

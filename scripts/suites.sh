@@ -330,7 +330,7 @@ suite_vm-long() {
   for part in ${1:-$(parts_of vm-long)}; do
     # A guest is too slow to build a release.
     [ "$part" != scenes ] ||
-      slow plain compile 'an old release' go test -count 1 -run '^TestBeforeMesh$' ./internal/testkit/versionstest || return
+      slow plain compile 'the last release' go test -count 1 -run '^TestShoal$' ./internal/testkit/versionstest || return
     slow guests_of "vm-long:$part" vm-long || return
   done
 }

@@ -35,7 +35,7 @@ func needReleases(t *testing.T) {
 // TestSpanningDays plays each day on the last release alone, and with an upgrade in its middle. SHOAL_DAYS chooses other seeds.
 func TestSpanningDays(t *testing.T) {
 	needReleases(t)
-	s := span{start: play.OnRelease(versionstest.Build(t, "../..", versionstest.LastReleased, "shoal", ""))}
+	s := span{start: play.OnRelease(versionstest.Shoal(t, "../.."))}
 	files, _ := filepath.Glob("testdata/spans/*.txtar")
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"os/exec"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,28 +13,11 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// TestOldestAndNewest: of a log with every kind of command that an older build knows, as
-// that build writes it, the older and this one make the same, each entry, and in every
-// order of upgrade: to any entry by one and on by the other, from the other's snapshot.
-func TestOldestAndNewest(t *testing.T) {
+// TestReleaseAndCurrent applies a log with every kind of command, here and in the last release. Both have the same state
+// after each entry. At any entry, each can also continue from the other's snapshot.
+func TestReleaseAndCurrent(t *testing.T) {
 	versionstest.Need(t)
-	oldAndNew(t, 1)
-}
-
-// TestReleasedAndNewest is the same of the oldest build that users have.
-func TestReleasedAndNewest(t *testing.T) {
-	versionstest.Need(t)
-	oldAndNew(t, slices.Index(versionstest.Levels, versionstest.Released))
-}
-
-// TestLastLevelAndNewest is the same of the last level before this build's.
-func TestLastLevelAndNewest(t *testing.T) {
-	versionstest.Need(t)
-	oldAndNew(t, Level-1)
-}
-
-func oldAndNew(t *testing.T, level int) {
-	c := &cluster{tb: t, s: New(), now: 1_000_000, nodes: map[string]*simNode{}, strict: true, level: level}
+	c := &cluster{tb: t, s: New(), now: 1_000_000, nodes: map[string]*simNode{}, strict: true, level: versionstest.Level}
 	everyKind(c)
 
 	snapshots := map[int][]byte{}
@@ -51,7 +33,7 @@ func oldAndNew(t *testing.T, level int) {
 		states, refused = append(states, snap), append(refused, r.Err != nil)
 		snapshots[i+1] = snap
 	}
-	out := replayAt(t, level, c.log, snapshots)
+	out := replayInRelease(t, c.log, snapshots)
 	// same compares states by what this build reads and writes of them.
 	same := func(what string, n int, got, want []byte) {
 		t.Helper()
@@ -66,10 +48,10 @@ func oldAndNew(t *testing.T, level int) {
 	end := states[len(states)-1]
 	for i := range c.log {
 		if (out.Refused[i] != "") != refused[i] {
-			t.Errorf("entry %d, %s: this build refuses it: %t, the oldest says %q", i+1, c.log[i], refused[i], out.Refused[i])
+			t.Errorf("entry %d, %s: this build refuses it: %t, the release says %q", i+1, c.log[i], refused[i], out.Refused[i])
 		}
 		same("after entry", i+1, out.States[i], states[i])
-		same("newest, then oldest from entry", i+1, out.Ends[i+1], end)
+		same("this build, then the release from entry", i+1, out.Ends[i+1], end)
 		s, err := Restore(out.States[i])
 		if err != nil {
 			t.Fatal(err)
@@ -81,7 +63,7 @@ func oldAndNew(t *testing.T, level int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		same("oldest, then newest from entry", i+1, got, end)
+		same("the release, then this build from entry", i+1, got, end)
 	}
 	t.Logf("%d entries", len(c.log))
 }
@@ -93,10 +75,10 @@ type replayed struct {
 	Ends        map[int][]byte
 }
 
-// replayAt applies a log with the build of a level: from the start, and from each of the snapshots.
-func replayAt(t *testing.T, level int, log [][]byte, snapshots map[int][]byte) (out replayed) {
+// replayInRelease applies a log with the last release: from the start, and from each of the snapshots.
+func replayInRelease(t *testing.T, log [][]byte, snapshots map[int][]byte) (out replayed) {
 	t.Helper()
-	replay := versionstest.Build(t, "../..", versionstest.Levels[level], "replay", "testdata/replay.go")
+	replay := versionstest.Program(t, "../..", "replay", "testdata/replay.go")
 	stdin, err := json.Marshal(map[string]any{"Log": log, "Snapshots": snapshots})
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +88,7 @@ func replayAt(t *testing.T, level int, log [][]byte, snapshots map[int][]byte) (
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(stdin), &errs
 	b, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("the build of level %d: %v\n%s", level, err, errs.Bytes())
+		t.Fatalf("the release: %v\n%s", err, errs.Bytes())
 	}
 	if err := json.Unmarshal(b, &out); err != nil {
 		t.Fatal(err)
@@ -200,106 +182,64 @@ func everyKind(c *cluster) {
 	c.must(Command{RemoveService: &RemoveService{Ref: svc.ID}})
 	c.settle()
 	c.must(Command{RemoveNetwork: &RemoveNetwork{Ref: app.Name}})
-	if c.level >= 4 {
-		upToLevel4(c)
+	secretsAndRestarts(c)
+	always := spec.RestartAlways
+	c.must(Command{UpdateTask: &UpdateTask{Ref: "three", Restart: &always}})
+	refuse(Command{SetEncryption: &SetEncryption{}})
+	c.must(Command{ReportLAN: &ReportLAN{Node: ns[0].id, Devices: []spec.Device{{Name: "eth0"}}}})
+	for _, cmd := range []func(spec.Blob) Command{
+		func(b spec.Blob) Command { return Command{CreateBlob: &CreateBlob{Blob: b}} },
+		func(b spec.Blob) Command { return Command{ReplaceBlob: &ReplaceBlob{Blob: b}} },
+	} {
+		id := c.id("blob")
+		c.must(cmd(spec.Blob{ID: id, Kind: spec.KindSecret, Name: "pw", Data: []byte(id)}))
 	}
-	if c.level >= 6 {
-		always := spec.RestartAlways
-		c.must(Command{UpdateTask: &UpdateTask{Ref: "three", Restart: &always}})
-		refuse(Command{SetEncryption: &SetEncryption{}})
-	}
-	if c.level >= spec.LevelLAN {
-		c.must(Command{ReportLAN: &ReportLAN{Node: ns[0].id, Devices: []spec.Device{{Name: "eth0"}}}})
-	}
-	if c.level >= 8 {
-		for _, cmd := range []func(spec.Blob) Command{
-			func(b spec.Blob) Command { return Command{CreateBlob: &CreateBlob{Blob: b}} },
-			func(b spec.Blob) Command { return Command{ReplaceBlob: &ReplaceBlob{Blob: b}} },
-		} {
-			id := c.id("blob")
-			c.must(cmd(spec.Blob{ID: id, Kind: spec.KindSecret, Name: "pw", Data: []byte(id)}))
-		}
-		c.must(Command{ReportVolumes: &ReportVolumes{Node: ns[0].id, Index: c.s.Index(), Found: []FoundVolume{{Name: "kept", Created: 1}}}})
-		refuse(Command{MoveVolume: &MoveVolume{ID: c.id("move"), Name: "nosuch", To: "n2"}})
-		pool := svcSpec("pool", 7)
-		pool.Spread = []string{"node.labels.rack"}
-		c.service(pool)
-		c.settle()
-		c.avail(ns[1], spec.AvailabilityActive)
-		c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}})
-		c.settle()
-	}
-	if c.level >= 10 {
-		c.must(Command{UpdateCluster: &UpdateCluster{Settings: Settings{TaskHistory: new(int64(2))}}})
-		refuse(Command{OpenCluster: &OpenCluster{}})
-	}
-	if c.level >= 11 {
-		refuse(Command{JudgeCanary: &JudgeCanary{Service: "nosuch", Round: 1, Now: c.now}})
-		c.must(Command{UpdateProxy: &UpdateProxy{}})
-		c.must(Command{ChangeCertificates: &ChangeCertificates{}})
-		refuse(Command{ChangeAddress: &ChangeAddress{Ref: "nosuch", Remove: true}})
-	}
-	if c.level >= 12 {
-		record := AuditRecord{Entry: spec.AuditEntry{User: "root", Action: "user create", Object: "ann"}}
-		ann := &spec.User{ID: c.id("user"), Name: "ann", Role: spec.RoleView, Invitation: []byte("1")}
-		c.must(Command{ChangeUser: &ChangeUser{Create: ann}, Audit: &record})
-		c.must(Command{RecordAudit: &RecordAudit{Entries: []AuditRecord{record}}})
-	}
-	if c.level >= 14 {
-		c.must(Command{EndLeases: &EndLeases{Tasks: []string{"nosuch"}}, Request: &Request{ID: "once"}})
-		c.must(Command{ForgetRequests: &ForgetRequests{Through: uint64(len(c.log))}})
-	}
-	if c.level >= 24 {
-		c.must(Command{NoteRemoteChange: &spec.RemoteChange{}})
-	}
-	if c.level >= 25 {
-		c.must(Command{HoldLease: &HoldLease{Task: "nosuch", Holder: "agent"}})
-	}
-	if c.level >= 15 {
-		c.cut(c.sorted()[0], false)
-		c.mend(c.sorted()[0])
-	}
-	if c.level >= 16 {
-		private := []Private{{Name: spec.PrivateName{Network: "nosuch", Name: "pool"}}}
-		c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}}.Hiding(private))
-	}
-	if c.level >= 18 {
-		members := svcSpec("members", 2)
-		stable(&members)
-		c.service(members)
-		c.settle()
-	}
-	if c.level >= 19 {
-		outside := svcSpec("outside", 0)
-		outside.Backends = []string{"192.0.2.7:5432"}
-		c.observe(c.service(outside).ID, func(o *spec.Outside) { o.Servers[0].Health = spec.BackendUp })
-	}
-	if c.level >= 20 {
-		refuse(Command{Convert: &Convert{Network: "nosuch"}})
-		c.must(Command{EnableMesh: &EnableMesh{}})
-	}
-	if c.level >= 22 {
-		c.must(Command{ReportImage: &ReportImage{Node: c.sorted()[0].id, Task: "nosuch", Now: c.now}})
-	}
-	if c.level >= 25 {
-		c.pass(2000)
-		c.must(Command{StepClock: &StepClock{By: 2000}})
-		c.must(Command{SetLapses: &SetLapses{Lapses: []Lapse{{Node: c.sorted()[0].id, CertEnd: c.now - 1, Seen: c.now}}}})
-	}
-	if c.level >= 26 {
-		c.must(Command{UpdateProxy: &UpdateProxy{Settings: ProxySettings{Issuer: spec.Issuer{Challenge: spec.ChallengeTLSALPN}}}})
-	}
-	if c.level >= 28 {
-		job := c.scheduled()
-		c.must(c.stepOf(job, true))
-		refuse(Command{UpdateService: &UpdateService{Ref: job.ID, Run: true}})
-	}
-	if c.level >= 27 {
-		c.must(Command{NoteVariants: &NoteVariants{Images: []Variants{{Digest: "sha256:1", Platforms: []string{"linux/amd64"}}}}})
-	}
-	if c.level >= 28 {
-		c.must(Command{NoteDeploy: &NoteDeploy{Stack: "shop", Services: []string{"shop_web"}, Now: c.now}})
-	}
+	c.must(Command{ReportVolumes: &ReportVolumes{Node: ns[0].id, Index: c.s.Index(), Found: []FoundVolume{{Name: "kept", Created: 1}}}})
+	refuse(Command{MoveVolume: &MoveVolume{ID: c.id("move"), Name: "nosuch", To: "n2"}})
+	pool := svcSpec("pool", 7)
+	pool.Spread = []string{"node.labels.rack"}
+	c.service(pool)
+	c.settle()
+	c.avail(ns[1], spec.AvailabilityActive)
+	c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}})
+	c.settle()
+	c.must(Command{UpdateCluster: &UpdateCluster{Settings: Settings{TaskHistory: new(int64(2))}}})
+	refuse(Command{OpenCluster: &OpenCluster{}})
+	refuse(Command{JudgeCanary: &JudgeCanary{Service: "nosuch", Round: 1, Now: c.now}})
+	c.must(Command{UpdateProxy: &UpdateProxy{}})
+	c.must(Command{ChangeCertificates: &ChangeCertificates{}})
+	refuse(Command{ChangeAddress: &ChangeAddress{Ref: "nosuch", Remove: true}})
+	record := AuditRecord{Entry: spec.AuditEntry{User: "root", Action: "user create", Object: "ann"}}
+	ann := &spec.User{ID: c.id("user"), Name: "ann", Role: spec.RoleView, Invitation: []byte("1")}
+	c.must(Command{ChangeUser: &ChangeUser{Create: ann}, Audit: &record})
+	c.must(Command{RecordAudit: &RecordAudit{Entries: []AuditRecord{record}}})
+	c.must(Command{EndLeases: &EndLeases{Tasks: []string{"nosuch"}}, Request: &Request{ID: "once"}})
+	c.must(Command{ForgetRequests: &ForgetRequests{Through: uint64(len(c.log))}})
+	c.must(Command{NoteRemoteChange: &spec.RemoteChange{}})
+	c.must(Command{HoldLease: &HoldLease{Task: "nosuch", Holder: "agent"}})
+	c.cut(c.sorted()[0], false)
+	c.mend(c.sorted()[0])
+	private := []Private{{Name: spec.PrivateName{Network: "nosuch", Name: "pool"}}}
+	c.must(Command{UpdateService: &UpdateService{Ref: "pool", Rebalance: true}}.Hiding(private))
+	members := svcSpec("members", 2)
+	stable(&members)
+	c.service(members)
+	c.settle()
+	outside := svcSpec("outside", 0)
+	outside.Backends = []string{"192.0.2.7:5432"}
+	c.observe(c.service(outside).ID, func(o *spec.Outside) { o.Servers[0].Health = spec.BackendUp })
+	refuse(Command{Convert: &Convert{Network: "nosuch"}})
+	c.must(Command{EnableMesh: &EnableMesh{}})
+	c.must(Command{ReportImage: &ReportImage{Node: c.sorted()[0].id, Task: "nosuch", Now: c.now}})
+	c.pass(2000)
+	c.must(Command{StepClock: &StepClock{By: 2000}})
+	c.must(Command{SetLapses: &SetLapses{Lapses: []Lapse{{Node: c.sorted()[0].id, CertEnd: c.now - 1, Seen: c.now}}}})
+	c.must(Command{UpdateProxy: &UpdateProxy{Settings: ProxySettings{Issuer: spec.Issuer{Challenge: spec.ChallengeTLSALPN}}}})
+	job := c.scheduled()
+	c.must(c.stepOf(job, true))
+	refuse(Command{UpdateService: &UpdateService{Ref: job.ID, Run: true}})
+	c.must(Command{NoteVariants: &NoteVariants{Images: []Variants{{Digest: "sha256:1", Platforms: []string{"linux/amd64"}}}}})
+	c.must(Command{NoteDeploy: &NoteDeploy{Stack: "shop", Services: []string{"shop_web"}, Now: c.now}})
 
 	v := reflect.TypeFor[Command]()
 	for i := range v.NumField() {
@@ -318,12 +258,11 @@ func everyKind(c *cluster) {
 	}
 }
 
-// upToLevel4 goes on with what came after level 1.
-func upToLevel4(c *cluster) {
+// secretsAndRestarts adds a database with a secret, and a task that is renamed and starts again.
+func secretsAndRestarts(c *cluster) {
 	c.Helper()
 	c.must(Command{CreateBlob: &CreateBlob{Blob: spec.Blob{ID: c.id("blob"), Kind: spec.KindSecret, Name: "key", Data: []byte("x"), Created: c.now}}})
 	c.must(Command{UpdateBlob: &UpdateBlob{Kind: spec.KindSecret, Ref: "key", Labels: map[string]string{"a": "b"}, Updated: c.now}})
-	// A database on a volume, which the older build would have updated start-first.
 	c.containersOn()
 	sp := svcSpec("db", 2)
 	database(&sp)

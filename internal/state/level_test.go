@@ -89,7 +89,7 @@ func TestStoredFields(t *testing.T) {
 			t.Errorf("new or changed, and without a level: %s\ngive it the tag `level:\"N\"`: see \"What is stored\" in CONTRIBUTING.md", f[2:])
 			continue
 		}
-		if level, err := strconv.Atoi(strings.Fields(f)[0]); err == nil && level < len(versionstest.Levels) {
+		if level, err := strconv.Atoi(strings.Fields(f)[0]); err == nil && level <= versionstest.Level {
 			t.Errorf("new: %s\nbuilds of level %d don't have it: give it the next level", f, level)
 			continue
 		}

@@ -10,11 +10,11 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// TestPartsStoreWhatLevel12Stores applies logs with volumes, users and certificates here and in the build of level 12.
+// TestPartsStoreWhatTheReleaseStores applies logs with volumes, users and certificates here and in the last release.
 // After each entry, both have the same snapshot, byte for byte, and the same error.
-func TestPartsStoreWhatLevel12Stores(t *testing.T) {
+func TestPartsStoreWhatTheReleaseStores(t *testing.T) {
 	versionstest.Need(t)
-	const level = 12
+	const level = versionstest.Level
 	missing := map[string]bool{}
 	for _, text := range []string{`"phase":"removing"`, `"phase":"failed"`, `"drain":true`, `"left_by"`, `"lacks"`,
 		`"removed":"n`, `"fails_over"`, `"keys"`, `"issued"`, `"failure"`, `"files"`} {
@@ -28,7 +28,7 @@ func TestPartsStoreWhatLevel12Stores(t *testing.T) {
 		playVolumes(d, rand.New(rand.NewPCG(seed, 0)))
 		playUsersAndCertificates(d.cluster)
 
-		old, s := replayAt(t, level, d.log, nil), New()
+		old, s := replayInRelease(t, d.log, nil), New()
 		for i, entry := range d.log {
 			refused := ""
 			if err := applyLog(t, s, i, entry).Err; err != nil {

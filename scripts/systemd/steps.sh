@@ -104,3 +104,7 @@ serve_outside() {
 }
 # reaches_outside NODE succeeds if a task finds and reaches that server.
 reaches_outside() { answers_task 1 "$1" http://outside.test/; }
+
+# old_mask is the command by which the removal of a package before 1.0.0 has masked the unit.
+# shellcheck disable=SC2034 # the parts use it
+old_mask='DPKG_MAINTSCRIPT_PACKAGE=shoal deb-systemd-helper mask shoal.service; systemctl daemon-reload'

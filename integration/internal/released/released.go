@@ -15,7 +15,7 @@ import (
 
 // Unpack writes some files and directories of the release into dir.
 func Unpack(dir string, paths ...string) error {
-	const release = versionstest.LastReleased
+	const release = versionstest.Commit
 	root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
 		return fmt.Errorf("find the repository: %w", err)

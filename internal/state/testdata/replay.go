@@ -1,4 +1,4 @@
-// Command replay is built in the tree of an older Shoal by TestOldestAndNewest: it
+// Command replay is built in the tree of the last release by TestReleaseAndCurrent. It
 // applies a log as that build does.
 package main
 

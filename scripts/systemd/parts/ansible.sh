@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2016,SC2154
 # The Ansible playbook with its inventory, over ssh, by the command of docs/start/install.md.
-# Before: cp "$(scripts/systemd/release "$(cut -c1-7 scripts/released)")" "$FILES/released.deb"
+# Before: cp "$(scripts/systemd/release)" "$FILES/released.deb"
 
 ssh-keygen -q -t ed25519 -N '' -f /run/key
 # new NODE... boots machines with sshd, and a user with sudo.

@@ -2,7 +2,7 @@
 # The install script and the repository for apt, by the commands of docs/start/install.md: on Debian with systemd, with
 # OpenRC, and on a system that has only BusyBox.
 # Before: mkdir "$FILES/release"; cp deploy/get-shoal.sh "$(scripts/package deb)" "$(CLIENTS= scripts/package tarball)" "$FILES/release"
-# Before: cp "$(scripts/systemd/release "$(cut -c1-7 scripts/released)")" "$FILES/released.deb"
+# Before: cp "$(scripts/systemd/release)" "$FILES/released.deb"
 
 export GNUPGHOME=/run/gnupg
 mkdir -m 700 $GNUPGHOME

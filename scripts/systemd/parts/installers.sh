@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2016,SC2154
 # The other ways to install: the RPM, the tarball, and scripts/setup on a developer's machine.
 # Before: for kind in rpm tarball; do cp "$(CLIENTS= scripts/package $kind)" "$FILES/shoal.$kind"; done
-# Before: cp "$(scripts/systemd/release 098e1f9)" "$FILES/released.deb"
+# Before: cp "$(scripts/systemd/release)" "$FILES/released.deb"
 
 # step COMMAND STATE MESSAGE
 step() {
@@ -41,7 +41,7 @@ ok "the RPM"
 
 boot node1
 must node1 "apt-get -qq install needrestart; mkdir /root/shoal; tar xf /srv/files/shoal.tarball -C /root/shoal --strip-components 1"
-must node1 "dpkg -i /srv/files/released.deb; dpkg -r shoal" # leaves its mask
+must node1 "dpkg -i /srv/files/released.deb; dpkg -r shoal; $old_mask"
 life /root/shoal/install.sh /root/shoal/install.sh "/root/shoal/install.sh --uninstall"
 same "the status of install.sh if the agent fails" "$status" 1
 discard node1
