@@ -21,8 +21,8 @@
 //	scripts/vm/run --steady -- bin/bench -instructions -data-path auto
 //	scripts/vm/run --steady --cables 4 -- bin/bench -virtio -data-path auto
 //
-// It prints Markdown. 'make bench' puts it into docs/reference/performance.md, whose text is in
-// page.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
+// It prints Markdown. 'make bench' saves it in results, from which page.md picks the figures of
+// docs/reference/performance.md. It needs root, iperf3, wrk and dnsperf (scripts/setup installs them).
 package main
 
 import (

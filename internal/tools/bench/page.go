@@ -1,90 +1,105 @@
 package main
 
 import (
-	"crypto/sha256"
 	_ "embed"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
+	"text/template"
 )
 
-// template is docs/reference/performance.md without its figures. A line {{NAME}} stands for the
-// figures of the run NAME.
+// pageTemplate is docs/reference/performance.md as a Go template. Its functions, which render lists, pick the figures.
 //
 //go:embed page.md
-var template string
+var pageTemplate string
 
-const templatePath = "internal/tools/bench/page.md"
+// results has the output of each run, by the run's name. An output's first line has the command and its conditions.
+type results map[string]string
 
-var (
-	slot   = regexp.MustCompile(`(?m)^\{\{([a-z-]+)\}\}\n`)
-	region = regexp.MustCompile(`(?ms)^<!-- run ([a-z-]+) -->\n(.*?)^<!-- end ([a-z-]+) -->\n`)
-	footer = regexp.MustCompile(`(?m)^<!-- text ([0-9a-f]+):.*-->\n`)
-)
+// readResults reads the files NAME.md of dir, except its README.
+func readResults(dir string) (results, error) {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	runs := results{}
+	for _, file := range files {
+		name, ok := strings.CutSuffix(file.Name(), ".md")
+		if !ok || name == "README" {
+			continue
+		}
+		output, err := os.ReadFile(filepath.Join(dir, file.Name()))
+		if err != nil {
+			return nil, err
+		}
+		runs[name] = string(output)
+	}
+	return runs, nil
+}
 
-// writePage writes the page anew: the text of the template, the figures of the runs whose
-// output is in dir as NAME.md, and those that the page has of all other runs.
+// writePage writes the page and its picture from the results in dir.
 func writePage(path, dir string) error {
-	old, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	runs, err := readResults(dir)
+	if err != nil {
 		return err
 	}
-	runs := map[string]string{}
-	for _, m := range slot.FindAllStringSubmatch(template, -1) {
-		b, err := os.ReadFile(filepath.Join(dir, m[1]+".md"))
-		if err == nil {
-			runs[m[1]] = strings.TrimSpace(string(b)) + "\n"
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	page, err := render(template, string(old), runs)
+	page, err := render(pageTemplate, runs)
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return err
 	}
 	return errors.Join(os.WriteFile(path, []byte(page), 0o644),
-		os.WriteFile(filepath.Join(filepath.Dir(path), plotPath), []byte(plot(verdicts(figuresOf(page)))), 0o644))
+		os.WriteFile(filepath.Join(filepath.Dir(path), plotPath), []byte(plot(verdicts(runs))), 0o644))
 }
 
-// figuresOf returns what a page has of each run.
-func figuresOf(page string) map[string]string {
-	runs := map[string]string{}
-	for _, m := range region.FindAllStringSubmatch(page, -1) {
-		runs[m[1]] = m[2]
+// render fills a template with the figures of runs.
+func render(text string, runs results) (string, error) {
+	t, err := template.New("page.md").Funcs(template.FuncMap{
+		"paragraph": runs.paragraph, "table": runs.table, "conditions": runs.conditions,
+		"rows": pickRows, "columns": pickColumns, "title": withTitle, "beside": beside,
+	}).Parse(text)
+	if err != nil {
+		return "", err
 	}
-	return runs
+	var page strings.Builder
+	err = t.Execute(&page, nil)
+	return page.String(), err
 }
 
-// render returns the page. It fails if the old page's text was edited since it was
-// written, because that edit would be lost.
-func render(template, old string, runs map[string]string) (string, error) {
-	if was := footer.FindStringSubmatch(old); old != "" && (was == nil || was[1] != textSum(old)) {
-		return "", fmt.Errorf("the text was edited: make the same change in %s, undo it here, and try again", templatePath)
-	}
-	all := figuresOf(old)
-	maps.Copy(all, runs)
-	var missing []string
-	page := slot.ReplaceAllStringFunc(template, func(line string) string {
-		name := strings.Trim(strings.TrimSpace(line), "{}")
-		figures := all[name]
-		if figures == "" {
-			missing = append(missing, name)
+// paragraph returns the first paragraph of a run's output that begins with prefix.
+func (r results) paragraph(run, prefix string) (string, error) {
+	for text := range strings.SplitSeq(r[run], "\n\n") {
+		if text = strings.TrimSpace(text); strings.HasPrefix(text, prefix) {
+			return text, nil
 		}
-		return fmt.Sprintf("<!-- run %s -->\n%s<!-- end %s -->\n", name, figures, name)
-	})
-	if missing != nil {
-		return "", fmt.Errorf("no figures for %s: run 'make bench RUNS=%s'", strings.Join(missing, ", "), strings.Join(missing, ","))
 	}
-	return page + fmt.Sprintf("\n<!-- text %s: edit it in %s; 'make bench' writes this page -->\n", textSum(page), templatePath), nil
+	return "", fmt.Errorf("results/%s.md lacks %q: run 'make bench RUNS=%[1]s', or correct page.md", run, prefix)
 }
 
-// textSum identifies what a page says beside its figures.
-func textSum(page string) string {
-	text := strings.TrimSpace(footer.ReplaceAllString(region.ReplaceAllString(page, "{{$1}}\n"), ""))
-	return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))[:12]
+// table returns the first table of a run's output whose first heading begins with prefix.
+func (r results) table(run, prefix string) (excerpt, error) {
+	text, err := r.paragraph(run, "| "+prefix)
+	return parseTable(text), err
+}
+
+// conditions lists each date, commit and machine once, with the runs that had them.
+func (r results) conditions() string {
+	var order []string
+	runs := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(r)) {
+		first, _, _ := strings.Cut(r[name], "\n")
+		command, conditions, _ := strings.Cut(first, ", ")
+		if runs[conditions] == nil {
+			order = append(order, conditions)
+		}
+		runs[conditions] = append(runs[conditions], strings.Replace(command, "make bench RUNS=", "", 1))
+	}
+	var lines []string
+	for _, conditions := range order {
+		lines = append(lines, "- "+strings.Join(runs[conditions], ", ")+": "+conditions)
+	}
+	return strings.Join(lines, "\n")
 }

@@ -7,21 +7,20 @@ import (
 	"testing"
 )
 
-// TestPage checks that docs/reference/performance.md is what the template and its figures give.
+// TestPage checks that docs/reference/performance.md is what the template and the saved results give.
 func TestPage(t *testing.T) {
-	b, err := os.ReadFile("../../../docs/reference/performance.md")
+	runs, err := readResults("results")
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := render(template, string(b), nil)
+	page, err := render(pageTemplate, runs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if page != string(b) {
-		t.Errorf("docs/reference/performance.md is not what %s gives: run 'make bench RUNS=page'", templatePath)
-	}
-	if picture, err := os.ReadFile("../../../docs/reference/" + plotPath); err != nil || string(picture) != plot(verdicts(figuresOf(page))) {
-		t.Errorf("docs/reference/%s is not what the figures give: run 'make bench RUNS=page': %v", plotPath, err)
+	for path, want := range map[string]string{"performance.md": page, plotPath: plot(verdicts(runs))} {
+		if got, err := os.ReadFile("../../../docs/reference/" + path); err != nil || string(got) != want {
+			t.Errorf("docs/reference/%s is not what page.md and results give: edit page.md, and run 'make bench RUNS=page': %v", path, err)
+		}
 	}
 }
 
@@ -40,25 +39,37 @@ func TestVerdicts(t *testing.T) {
 }
 
 func TestRender(t *testing.T) {
-	const text = "# Figures\n\n{{one}}\nWhy.\n\n{{two}}\n"
-	if _, err := render(text, "", map[string]string{"one": "1\n"}); err == nil || !strings.Contains(err.Error(), "RUNS=two") {
-		t.Errorf("without a run's figures: %v", err)
+	runs := results{
+		"one": "`make bench RUNS=one`, Monday\n\n" +
+			"| streams | Gbit/s | ratio | µs | ratio |\n|---|---|---|---|---|\n" +
+			"| `tar \\| tar` | 4 |  | 10 |  |\n| mesh 1.0 | 2 | 0.50 (0.40 to 0.60) | 30 | 3.00 |\n\nIt takes 1 ms.\n",
+		"two":   "`make bench RUNS=two`, Monday\n\n| memory | MB |\n|---|---|\n| mesh 1.0 | 7 |\n",
+		"three": "`make bench RUNS=three ROUNDS=5`, Friday\n",
 	}
-	first, err := render(text, "", map[string]string{"one": "1\n", "two": "2\n"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	second, err := render(strings.Replace(text, "Why.", "How.", 1), first, map[string]string{"two": "3\n"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"<!-- run one -->\n1\n<!-- end one -->", "<!-- run two -->\n3\n<!-- end two -->", "How."} {
-		if !strings.Contains(second, want) {
-			t.Errorf("%q is not in\n%s", want, second)
-		}
-	}
-	// What a person wrote into the page is not overwritten.
-	if _, err := render(text, strings.Replace(first, "Why.", "Why, in my words.", 1), nil); err == nil || !strings.Contains(err.Error(), templatePath) {
-		t.Errorf("over an edited page: %v", err)
+	for _, c := range []struct{ name, text, want, err string }{
+		{name: "a whole table", text: `{{table "two" "mem"}}`, want: "| memory | MB |\n|---|---|\n| mesh 1.0 | 7 |"},
+		{name: "repeated headings", text: `{{table "one" "streams" | rows "mesh" | columns "ratio = speed; ratio = delay" | title "times"}}`,
+			want: "| times | speed | delay |\n|---|---|---|\n| mesh 1.0 | 0.50 | 3.00 |"},
+		{name: "a peer that wasn't measured", text: `{{table "one" "streams" | rows "Traefik; ` + "`tar" + `" | columns "µs"}}`,
+			want: "| streams | µs |\n|---|---|\n| `tar \\| tar` | 10 |"},
+		{name: "two tables", text: `{{table "one" "streams" | columns "µs" | beside (table "two" "memory")}}`,
+			want: "| streams | µs | MB |\n|---|---|---|\n| `tar \\| tar` | 10 |  |\n| mesh 1.0 | 30 | 7 |"},
+		{name: "a paragraph", text: `{{paragraph "one" "It"}}`, want: "It takes 1 ms."},
+		{name: "conditions", text: `{{conditions}}`, want: "- `one`, `two`: Monday\n- `three ROUNDS=5`: Friday"},
+		{name: "no run", text: `{{table "four" "streams"}}`, err: "RUNS=four"},
+		{name: "no table", text: `{{table "two" "streams"}}`, err: "RUNS=two"},
+		{name: "no row", text: `{{table "two" "memory" | rows "Traefik"}}`, err: "Traefik"},
+		{name: "no column", text: `{{table "two" "memory" | columns "GB"}}`, err: "GB"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got, err := render(c.text, runs)
+			if c.err != "" {
+				if err == nil || !strings.Contains(err.Error(), c.err) {
+					t.Errorf("got the error %v, want one with %q", err, c.err)
+				}
+			} else if err != nil || got != c.want {
+				t.Errorf("got %v and\n%s\nwant\n%s", err, got, c.want)
+			}
+		})
 	}
 }
