@@ -89,7 +89,7 @@ func New(cfg Config) (*Agent, error) {
 	a.metrics = metrics.New(cfg.Version, a.collect, a.log)
 	a.journal = &journal.Journal{}
 	a.cfg.gate = usersnode.New(usersnode.Config{
-		Socket: cfg.Socket, Docker: cfg.DockerFor.plain(), Log: a.log,
+		Socket: cfg.Socket, Docker: cfg.DockerFor, Log: a.log,
 		Self: a.identity,
 		Manager: func() usersnode.Manager {
 			m := a.current()

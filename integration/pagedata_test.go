@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/ui"
 )
 

@@ -1,8 +1,6 @@
 // Package typed has the client interfaces of package shoalv1connect, whose calls take a connect.Request, and converts
-// between them and those of package rpc. With the interfaces here, the binary needn't compile shoalv1connect.
-//
-// Each package that names the public client.Client compiles all of these requests again. So convert at the exported
-// function, and use the plain client behind it.
+// between them and those of package rpc. Only the public packages use it, because each package that can reach it
+// compiles all of these requests again.
 package typed
 
 import (

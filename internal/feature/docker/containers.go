@@ -94,32 +94,6 @@ func CommandLine(argv []string) string {
 	return strings.Join(out, " ")
 }
 
-// ContainerSummary is a task as Docker lists containers.
-func ContainerSummary(w *shoalv1.Task, services client.Names, nets Networks) (container.Summary, error) {
-	t, err := api.ToTask(w)
-	if err != nil {
-		return container.Summary{}, err
-	}
-	out := container.Summary{ID: t.ID, Names: []string{"/" + t.Name}, Image: t.Spec.Image, ImageID: imageID(t.Spec.Image), Command: CommandLine(append(spec.Raws(t.Spec.Entrypoint), spec.Raws(t.Spec.Command)...)), Created: t.Created / 1000,
-		Ports: []container.PortSummary{}, Labels: containerLabels(t, services), State: container.ContainerState(ContainerState(w)), Status: ContainerStatus(w),
-		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(t, nets)}, Mounts: mountPoints(t.Spec.Mounts)}
-	out.HostConfig.NetworkMode = modeOf(t, nets)
-	for _, p := range t.Ports {
-		addr := p.Addr
-		if !addr.IsValid() {
-			addr = netip.IPv4Unspecified()
-		}
-		out.Ports = append(out.Ports, container.PortSummary{IP: addr, PrivatePort: p.Target, PublicPort: p.Published, Type: p.Protocol})
-	}
-	for _, e := range t.Spec.Expose {
-		port, protocol, err := spec.ParseExpose(e)
-		if err == nil && !slices.ContainsFunc(t.Ports, func(p spec.Port) bool { return p.Target == port && p.Protocol == protocol }) {
-			out.Ports = append(out.Ports, container.PortSummary{PrivatePort: port, Type: protocol})
-		}
-	}
-	return out, nil
-}
-
 // ContainerInspect is a task as Docker shows a container in full.
 func ContainerInspect(w *shoalv1.Task, services client.Names, nets Networks) (container.InspectResponse, error) {
 	t, err := api.ToTask(w)

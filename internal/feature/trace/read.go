@@ -8,10 +8,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 // nodeWait is how long a node has to answer.
@@ -34,8 +32,7 @@ func onNode[Q, A any](call func(context.Context, *Q) (*A, error), wait time.Dura
 }
 
 // Read reads what a trace needs of the cluster.
-func Read(ctx context.Context, c *public.Client) (Cluster, error) {
-	api := typed.Plain[client.Client](c)
+func Read(ctx context.Context, api *client.Client) (Cluster, error) {
 	out := Cluster{
 		Walk: onNode(api.Node.Trace, nodeWait), Probe: onNode(api.Node.Probe, nodeWait), Routes: api.Routes,
 		Evidence: onNode(api.Node.Evidence, nodeWait), Attempt: onNode(api.Node.Attempt, nodeWait+requestWait),

@@ -36,7 +36,7 @@ func toAddress(a *shoalv1.Address) addressRow {
 func (s *Server) addresses(w http.ResponseWriter, r *http.Request, _ *session) error {
 	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
 	defer cancel()
-	all, err := s.api().Addresses(ctx)
+	all, err := s.cfg.Client.Addresses(ctx)
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request, ses *session) err
 }
 
 func (s *Server) readAudit(ctx context.Context) (rows []auditRow, keep time.Duration, err error) {
-	resp, err := s.api().Control.ListAudit(ctx, &shoalv1.ListAuditRequest{})
+	resp, err := s.cfg.Client.Control.ListAudit(ctx, &shoalv1.ListAuditRequest{})
 	if err != nil {
 		return nil, 0, err
 	}

@@ -9,8 +9,6 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 // change is what somebody asks for.
@@ -77,9 +75,9 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request, ses *session) err
 	if err != nil {
 		return err
 	}
-	c := s.api()
+	c := s.cfg.Client
 	if s.cfg.As != nil && ses.person == nil {
-		c = typed.Plain[client.Client](s.cfg.As("", "", tokenActor, remoteIP(r)))
+		c = s.cfg.As("", "", tokenActor, remoteIP(r))
 	}
 	if p.node != nil {
 		_, err = c.Control.UpdateNode(ctx, p.node)

@@ -112,7 +112,7 @@ func (s *Server) subscribe() (*feed, *subscriber) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.feed == nil {
-		f := newFeed(s.api(), s.mayReadLogs)
+		f := newFeed(s.cfg.Client, s.mayReadLogs)
 		if s.feed = f; s.ctx.Err() == nil {
 			s.wg.Go(func() { s.runWhileWatched(f) })
 		}

@@ -63,7 +63,7 @@ func (s *Server) replicaNamer(ctx context.Context) func(*shoalv1.Task) string {
 			nodes[t.Node] = ""
 			ctx, cancel := context.WithTimeout(ctx, leaderWait)
 			defer cancel()
-			_, names, _ := s.api().Nodes(ctx) // without them, the ID has to do
+			_, names, _ := s.cfg.Client.Nodes(ctx) // without them, the ID has to do
 			maps.Copy(nodes, names)
 		}
 		return problems.ReplicaName(t, nodes)
@@ -94,7 +94,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error 
 			pending.add(logLine{Task: name(t), At: m.AtNs / 1e6, Stderr: m.Stderr, Text: text})
 		}
 		options := client.LogOptions{Follow: true, Tail: tailLines}
-		if err := s.api().ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), options, client.LogSink{Line: line, Note: note}); err != nil {
+		if err := s.cfg.Client.ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), options, client.LogSink{Line: line, Note: note}); err != nil {
 			note(nil, client.Message(err))
 		}
 	}()

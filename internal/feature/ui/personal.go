@@ -38,7 +38,7 @@ func (s *Server) checkPersonal(ctx context.Context, token string) (*shoalv1.Chec
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
 	req := &shoalv1.CheckPageTokenRequest{Token: token}
-	resp, err := s.api().Control.CheckPageToken(ctx, req)
+	resp, err := s.cfg.Client.Control.CheckPageToken(ctx, req)
 	switch code := connect.CodeOf(err); {
 	case code == connect.CodePermissionDenied, code == connect.CodeUnauthenticated:
 		return nil, errPersonal

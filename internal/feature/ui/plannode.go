@@ -20,7 +20,7 @@ var availabilities = map[string]string{"drain": spec.AvailabilityDrain, "activat
 
 // planNode works out a change of a node's availability.
 func (s *Server) planNode(ctx context.Context, id, to string) (*plan, error) {
-	c := s.api()
+	c := s.cfg.Client
 	nodes, _, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (s *Server) planService(ctx context.Context, ch change) (*plan, error) {
 	case "promote":
 		return p, p.promote(svc)
 	case "update":
-		return p, p.update(ctx, s.api(), svc, ch)
+		return p, p.update(ctx, s.cfg.Client, svc, ch)
 	}
 	return nil, bad("%q is no change of a service", ch.Action)
 }

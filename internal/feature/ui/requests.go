@@ -19,7 +19,7 @@ type lastHour struct {
 // requests answers with a service's traffic. All nodes are asked: any of them may have had a
 // replica or a refused client in the last hour.
 func (s *Server) requests(w http.ResponseWriter, r *http.Request, _ *session) error {
-	c, id := s.api(), r.PathValue("id")
+	c, id := s.cfg.Client, r.PathValue("id")
 	hour, err := s.hours.get(s.ctx, id, func(ctx context.Context) (*lastHour, time.Duration, error) {
 		if _, err := s.serviceByID(ctx, id); err != nil {
 			return nil, 0, err

@@ -51,7 +51,7 @@ func (s *Server) followUser(ses *session) {
 func (s *Server) readLogin(ctx context.Context) (struct{}, time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, recheckUser)
 	defer cancel()
-	resp, err := s.api().Control.ShowLogin(ctx, &shoalv1.ShowLoginRequest{})
+	resp, err := s.cfg.Client.Control.ShowLogin(ctx, &shoalv1.ShowLoginRequest{})
 	if err != nil {
 		return struct{}{}, alive, nil
 	}

@@ -61,7 +61,7 @@ func (s *Server) routes(w http.ResponseWriter, r *http.Request, _ *session) erro
 
 // readRoutes lists the routes of a service, or all routes, and says how long to keep the list.
 func (s *Server) readRoutes(ctx context.Context, service string) (*routeList, time.Duration, error) {
-	c, out := s.api(), &routeList{}
+	c, out := s.cfg.Client, &routeList{}
 	listed, err := c.Control.ListRoutes(ctx, &shoalv1.ListRoutesRequest{Service: service})
 	if err != nil || len(listed.GetRoutes()) == 0 {
 		return out, 0, err

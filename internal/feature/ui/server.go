@@ -23,9 +23,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 const (
@@ -41,10 +39,10 @@ var dist embed.FS
 
 // Config is what a Server needs.
 type Config struct {
-	Client *public.Client
+	Client *client.Client
 	// As returns a client that acts as a user, by the IDs of the user and of a key. Without a user it has
 	// full rights, and the audit log has its calls under name. nil: Client makes all calls.
-	As func(user, key, name, source string) *public.Client
+	As func(user, key, name, source string) *client.Client
 	// Hosts are the names by which browsers reach the page, besides addresses and localhost. Without
 	// TLS, others are rejected: a page elsewhere could give its own name this server's address.
 	Hosts []string
@@ -80,9 +78,6 @@ type Server struct {
 	feed     *feed // nil: nobody looks
 	children map[seat]*child
 }
-
-// api returns cfg.Client with plain messages.
-func (s *Server) api() *client.Client { return typed.Plain[client.Client](s.cfg.Client) }
 
 // New returns a Server. It asks the cluster nothing until somebody looks.
 func New(cfg Config) *Server {

@@ -23,7 +23,7 @@ import (
 const maxKernels = 100
 
 func (s *Server) serviceByID(ctx context.Context, id string) (*shoalv1.Service, error) {
-	all, err := s.api().Services(ctx, id)
+	all, err := s.cfg.Client.Services(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ type kernels struct {
 
 // backends answers with a service's kernels, of the nodes whose names contain the parameter node.
 func (s *Server) backends(w http.ResponseWriter, r *http.Request, _ *session) error {
-	c, id, find := s.api(), r.PathValue("id"), strings.ToLower(r.URL.Query().Get("node"))
+	c, id, find := s.cfg.Client, r.PathValue("id"), strings.ToLower(r.URL.Query().Get("node"))
 	k, err := s.kernels.get(s.ctx, id+" "+find, func(ctx context.Context) (*kernels, time.Duration, error) {
 		tasks, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: id})
 		if err != nil {
@@ -139,7 +139,7 @@ func (s *Server) readKernels(ctx context.Context, service string, nodes []*shoal
 			alike[content].Nodes = append(alike[content].Nodes, n.Name)
 		}
 	}
-	k.Missing = askNodes(ctx, nodes[:len(nodes)-k.Unasked], &shoalv1.KernelRequest{Service: service}, s.api().Node.Kernel, took)
+	k.Missing = askNodes(ctx, nodes[:len(nodes)-k.Unasked], &shoalv1.KernelRequest{Service: service}, s.cfg.Client.Node.Kernel, took)
 	for _, b := range k.Balancers {
 		slices.Sort(b.Nodes)
 	}

@@ -32,7 +32,7 @@ func (s *Server) stacks(w http.ResponseWriter, r *http.Request, _ *session) erro
 }
 
 func (s *Server) readStacks(ctx context.Context) (*listing[*stackRow], time.Duration, error) {
-	c, out, by, objects := s.api(), &listing[*stackRow]{}, map[string]*stackRow{}, 0
+	c, out, by, objects := s.cfg.Client, &listing[*stackRow]{}, map[string]*stackRow{}, 0
 	add := func(stack, kind, name string) {
 		if objects++; stack == "" {
 			return

@@ -10,9 +10,7 @@ import (
 	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -32,8 +30,8 @@ var scopes = []Scope{Full, ReadOnly}
 const tokenPrefix = "SHOAL-UI-"
 
 // CheckManager returns an error that says what to do if the client's node is no manager.
-func CheckManager(ctx context.Context, c *public.Client) error {
-	info, err := typed.Plain[client.Client](c).Local.Info(ctx, &shoalv1.InfoRequest{})
+func CheckManager(ctx context.Context, c *client.Client) error {
+	info, err := c.Local.Info(ctx, &shoalv1.InfoRequest{})
 	switch {
 	case err != nil:
 		return err
@@ -48,8 +46,8 @@ func CheckManager(ctx context.Context, c *public.Client) error {
 // Token returns the token with which people sign in to the page. It derives from the secret of the
 // managers' join token, so every manager knows it, and 'shoal token rotate manager' replaces it.
 // The secret can't be computed from it.
-func Token(ctx context.Context, c *public.Client, scope Scope) (string, error) {
-	resp, err := typed.Plain[client.Client](c).Control.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: spec.RoleManager})
+func Token(ctx context.Context, c *client.Client, scope Scope) (string, error) {
+	resp, err := c.Control.ShowToken(ctx, &shoalv1.ShowTokenRequest{Role: spec.RoleManager})
 	if err != nil {
 		return "", err
 	}

@@ -61,7 +61,7 @@ func (s *Server) traffic(w http.ResponseWriter, r *http.Request, _ *session) err
 }
 
 func (s *Server) readTraffic(ctx context.Context) (*traffic, time.Duration, error) {
-	c := s.api()
+	c := s.cfg.Client
 	cl, err := trace.Read(ctx, s.cfg.Client)
 	if err != nil {
 		return nil, 0, err

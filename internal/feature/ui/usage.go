@@ -39,7 +39,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, _ *session) error
 }
 
 func (s *Server) readUsage(ctx context.Context, service, node string) (*usage, time.Duration, error) {
-	c := s.api()
+	c := s.cfg.Client
 	nodes, _, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, 0, err

@@ -31,7 +31,7 @@ func (s *Server) volumes(w http.ResponseWriter, r *http.Request, _ *session) err
 }
 
 func (s *Server) readCopies(ctx context.Context) (rows []volumeRow, keep time.Duration, err error) {
-	known, err := s.api().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+	known, err := s.cfg.Client.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
 	for _, v := range known.GetCopies() {
 		rows = append(rows, volumeRow{
 			Name: v.GetName(), Node: v.GetNode(), NodeName: v.GetNodeName(), Stack: v.GetStack(),

@@ -46,9 +46,9 @@ var Rules = slices.Concat(byFloor(), byFolder(), []Rule{
 	{From: "./internal/feature/ui", To: "./internal/state", Why: "who looks at the page is a user like any other: package client asks the managers"},
 	{From: "...", To: "./api/shoal/v1/shoalv1connect", Except: []string{"./examples/..."},
 		Why: "it takes 30 s to compile, and 2 s more in each package that can reach it: use internal/api/rpc"},
-	{From: "...", To: "./client", Except: publicClient,
+	{From: "...", To: "./client", Except: []string{"./examples/..."},
 		Why: "its Client takes 2 s to compile in each package that can reach it: use internal/api/client"},
-	{From: "...", To: "./internal/api/typed", Except: append([]string{"./client", "./api/..."}, publicClient...),
+	{From: "...", To: "./internal/api/typed", Except: []string{"./client", "./api/..."},
 		Why: "its interfaces take 2 s to compile in each package that can reach them: use internal/api/rpc"},
 	{From: "...", To: "./internal/plane/dataplane", Except: []string{"./agent/...", "./internal/node/...", onNode,
 		"./cmd/shoal/internal/linux/agentcmd", "./internal/tools/bench"},
@@ -98,14 +98,6 @@ var Rules = slices.Concat(byFloor(), byFolder(), []Rule{
 	{From: "./internal/tools/compat", To: "./...", Why: "the checker must build when what it checks doesn't"},
 	{From: "...", To: "testing", Why: "no test code in the binary"},
 })
-
-// publicClient are the packages that may name the public client: those with exported names that take one, and their
-// callers.
-var publicClient = []string{
-	"./agent", "./internal/feature/docker/api", "./internal/feature/docker/engine", "./internal/feature/stack", "./internal/feature/trace", "./internal/feature/ui", "./examples/...",
-	"./cmd/shoal/internal/linux/agentcmd", "./cmd/shoal/internal/stackcmd", "./cmd/shoal/internal/uicmd", "./cmd/shoal/internal/watchcmd",
-	"./internal/testkit/fleet/sim", "./internal/tools/meaning",
-}
 
 // kernel are the packages that speak netlink.
 var kernel = []string{

@@ -13,9 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/feature/ui"
 )
 
@@ -41,7 +39,7 @@ with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`
 				return cli.UsageError(cmd, fmt.Errorf("--addr %q: want a loopback address with a port, like 127.0.0.1:9948; 'shoal agent --ui-addr' serves the web UI on the network", addr))
 			}
 			// A mistake in the socket, or a node in no cluster, is told here rather than in the browser.
-			if err := ui.CheckManager(cmd.Context(), typed.Of[public.Client](c.API())); err != nil {
+			if err := ui.CheckManager(cmd.Context(), c.API()); err != nil {
 				return err
 			}
 			ln, err := net.Listen("tcp", addr)
@@ -51,7 +49,7 @@ with 'shoal agent --ui-addr'. Sign in there with the token of 'shoal token ui'.`
 			if err != nil {
 				return fmt.Errorf("--addr %s: %w", addr, err)
 			}
-			s := ui.New(ui.Config{Client: typed.Of[public.Client](c.API())})
+			s := ui.New(ui.Config{Client: c.API()})
 			defer s.Close()
 			link := fmt.Sprintf("http://%s/#code=%s", ln.Addr(), s.Code())
 			fmt.Fprintf(cli.Paragraphs(c.Out), "The web UI is at this address until you press Ctrl+C. The link works once:\n\n    %s\n\n", link)
@@ -102,7 +100,7 @@ func Token(c *cli.Env) *cobra.Command {
 				scope = "personal"
 				t, err = personalToken(cmd.Context(), c)
 			} else {
-				t, err = ui.Token(cmd.Context(), typed.Of[public.Client](c.API()), scope)
+				t, err = ui.Token(cmd.Context(), c.API(), scope)
 			}
 			if err != nil {
 				return err

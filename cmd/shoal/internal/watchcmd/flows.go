@@ -10,10 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/feature/flows"
 	"github.com/shoalnet/shoal/internal/feature/trace"
 )
@@ -78,7 +76,7 @@ Names limit the list to connections from, to or on one of them.`,
 // showFlows asks the ready nodes. With an error that names nodes, what the others told is returned,
 // too; it is nil if nothing is known.
 func showFlows(ctx context.Context, c *cli.Env, byTask bool) ([]flows.Row, error) {
-	cl, err := trace.Read(ctx, typed.Of[public.Client](c.API()))
+	cl, err := trace.Read(ctx, c.API())
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/trace"
@@ -60,7 +58,7 @@ The exit status is 1 if the connection fails, or with --live if none comes.`,
 			case cmd.Flags().Changed("timeout") && (!live || wait <= 0):
 				return cli.UsageError(cmd, errors.New("--timeout needs --live, and a time above 0"))
 			}
-			cl, err := trace.Read(ctx, typed.Of[public.Client](c.API()))
+			cl, err := trace.Read(ctx, c.API())
 			if err != nil {
 				return err
 			}

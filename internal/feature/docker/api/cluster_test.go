@@ -19,9 +19,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	moby "github.com/moby/moby/client"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/internal/runtime"
@@ -93,7 +91,7 @@ func newNode(t *testing.T, name string) *testNode {
 	}()
 	n := &testNode{t: t, own: client.New(agent.Socket), addr: netip.AddrPortFrom(loopback, uint16(cfg.ControlPort))}
 	t.Cleanup(func() { cancel(); <-done })
-	handler := New(typed.Of[public.Client](n.own), "1.2.3", log)
+	handler := New(n.own, "1.2.3", log)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.URL.Path, "/swarm/") { // an answer on a hijacked connection would bypass statusWriter
 			w = struct{ http.ResponseWriter }{w}
@@ -115,7 +113,7 @@ func newManager(t *testing.T) *testNode {
 	n := newNode(t, "n-1")
 	must(t, errOf(n.SwarmInit(t.Context(), moby.SwarmInitOptions{})))
 	n.await("the cluster keeps posted specs", func() error {
-		m, err := New(typed.Of[public.Client](n.own), "", nil).info(t.Context())
+		m, err := New(n.own, "", nil).info(t.Context())
 		if err == nil && m.ClusterLevel < docker.PostedLevel {
 			return fmt.Errorf("feature level %d", m.ClusterLevel)
 		}

@@ -8,9 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -23,8 +21,8 @@ var discovery = []string{
 
 // NewReadOnly makes a server that answers only the requests of service discovery. It calls refused with the others.
 // c decides which fields the answers have.
-func NewReadOnly(c *public.Client, version string, log *slog.Logger, refused func(request string)) *Server {
-	s := &Server{c: typed.Plain[client.Client](c), version: version, log: log, mux: http.NewServeMux(), readOnly: true}
+func NewReadOnly(c *client.Client, version string, log *slog.Logger, refused func(request string)) *Server {
+	s := &Server{c: c, version: version, log: log, mux: http.NewServeMux(), readOnly: true}
 	all := s.routes()
 	for _, pattern := range discovery {
 		s.mux.HandleFunc(pattern, s.handle(all[pattern]))

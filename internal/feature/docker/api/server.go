@@ -18,9 +18,7 @@ import (
 	"strings"
 	"sync"
 
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/typed"
 )
 
 // The versions of Docker's API that are served.
@@ -51,8 +49,8 @@ type Server struct {
 }
 
 // New makes a server that asks the agent behind c.
-func New(c *public.Client, version string, log *slog.Logger) *Server {
-	s := &Server{c: typed.Plain[client.Client](c), version: version, log: log, mux: http.NewServeMux()}
+func New(c *client.Client, version string, log *slog.Logger) *Server {
+	s := &Server{c: c, version: version, log: log, mux: http.NewServeMux()}
 	for pattern, h := range s.routes() {
 		s.mux.HandleFunc(pattern, s.handle(h))
 	}

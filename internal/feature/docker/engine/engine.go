@@ -24,7 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	public "github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 )
 
 // Defaults of the agent.
@@ -35,7 +35,7 @@ const (
 
 // Config of an Engine.
 type Config struct {
-	Client *public.Client // of this node's agent
+	Client *client.Client // of this node's agent
 	Host   string         // the Engine's socket, as unix://PATH
 	Driver string         // name of the plugin, and of the networks' driver
 	Plugin string         // the plugin's socket

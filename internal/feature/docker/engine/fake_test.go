@@ -14,10 +14,8 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	public "github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/api/typed"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -111,7 +109,7 @@ func newCluster() *cluster { return &cluster{free: "10.1.0.14"} }
 
 func newEngine(t *testing.T, c *cluster, dir string) *Engine {
 	t.Helper()
-	e, err := New(Config{Client: typed.Of[public.Client](&client.Client{Control: c, Local: c}), Driver: "shoal", Plugin: filepath.Join(dir, "shoal.sock"), Dir: dir, Log: slog.New(slog.DiscardHandler)})
+	e, err := New(Config{Client: &client.Client{Control: c, Local: c}, Driver: "shoal", Plugin: filepath.Join(dir, "shoal.sock"), Dir: dir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

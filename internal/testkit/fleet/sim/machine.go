@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/shoalnet/shoal/agent"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/gossip"
+	"github.com/shoalnet/shoal/internal/api/client"
 	dockerapi "github.com/shoalnet/shoal/internal/feature/docker/api"
 	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/plane/ingress/ingresstest"

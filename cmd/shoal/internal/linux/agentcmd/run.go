@@ -15,7 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/agent"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/client"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/trim"
 	"github.com/shoalnet/shoal/internal/diagnosis/hostrules"
 	dockerapi "github.com/shoalnet/shoal/internal/feature/docker/api"

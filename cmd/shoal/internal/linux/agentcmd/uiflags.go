@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/shoalnet/shoal/agent"
-	"github.com/shoalnet/shoal/client"
 	"github.com/shoalnet/shoal/internal/api/access"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/feature/ui"
 	"github.com/shoalnet/shoal/internal/peer"
 )
