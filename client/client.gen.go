@@ -20,14 +20,6 @@ const (
 	BackendUnresolved = plain.BackendUnresolved
 )
 
-// These are NoMatch, MatchPrefix, MatchName and MatchID.
-const (
-	NotMeant      = plain.NotMeant
-	MeantByPrefix = plain.MeantByPrefix
-	MeantByName   = plain.MeantByName
-	MeantByID     = plain.MeantByID
-)
-
 // EncryptWait is the usual limit for AwaitNetworkEncrypted and AwaitClusterEncrypted.
 const (
 	EncryptWait = plain.EncryptWait
@@ -37,11 +29,6 @@ const (
 // each such part is shown as a line.
 const (
 	MaxLine = plain.MaxLine
-)
-
-// VersionsLevel is the feature level from which secrets and configs can get new versions.
-const (
-	VersionsLevel = plain.VersionsLevel
 )
 
 // ErrEncrypting is in the error of a wait that ended while the managers were still turning encryption on.
@@ -94,11 +81,6 @@ func AttachmentOn(t *shoalv1.Task, network string) *shoalv1.Attachment {
 	return plain.AttachmentOn(t, network)
 }
 
-// Away is IsRetryable.
-func Away(err error) bool {
-	return plain.Away(err)
-}
-
 // BackendProblems says what is wrong with each of a service's backends that is down or unresolved.
 func BackendProblems(s *shoalv1.Service) (out []string) {
 	return plain.BackendProblems(s)
@@ -137,8 +119,7 @@ func DescribeUnreachable(err error) string {
 	return plain.DescribeUnreachable(err)
 }
 
-// Desired is how many tasks a service should have now. Leaders of before there were
-// modes do not say.
+// Desired is how many tasks a service should have now.
 func Desired(s *shoalv1.Service) int {
 	return plain.Desired(s)
 }
@@ -276,11 +257,6 @@ func Short(s *shoalv1.Service) bool {
 	return plain.Short(s)
 }
 
-// Silence is DescribeUnreachable.
-func Silence(err error) string {
-	return plain.Silence(err)
-}
-
 // Unplaced returns why the managers find no node for a task, and what its user can do. It returns
 // false for other tasks, and if the managers name no choices.
 func Unplaced(t *shoalv1.Task) (why, choices string, ok bool) {
@@ -290,12 +266,6 @@ func Unplaced(t *shoalv1.Task) (why, choices string, ok bool) {
 // WaitHint returns the hint for a service with a task that [WaitsForOthers].
 func WaitHint(service string) string {
 	return plain.WaitHint(service)
-}
-
-// WaitsForData splits the message of a replica that waits for its data into the cause, and the user's choices. It
-// returns false for any other message. From feature level 13 on, the task's status has both in its cause.
-func WaitsForData(message string) (why, choices string, ok bool) {
-	return plain.WaitsForData(message)
 }
 
 // WaitsForOthers reports whether a task is pending because of another replica, a volume or an image that is on its way.
@@ -442,7 +412,7 @@ func Backends(s *shoalv1.Service) (out []Backend) {
 	return plain.Backends(s)
 }
 
-// Addresses returns the floating addresses that refs name, or all of them. An older cluster has none.
+// Addresses returns the floating addresses that refs name, or all of them.
 func (c *Client) Addresses(ctx context.Context, refs ...string) ([]*shoalv1.Address, error) {
 	return c.plain().Addresses(ctx, refs...)
 }
@@ -777,7 +747,7 @@ func (c *Client) UseVersionInOwn(ctx context.Context, b *shoalv1.Blob) (users, o
 	return c.plain().UseVersionInOwn(ctx, b)
 }
 
-// Volumes returns what the managers know of volumes. With an older leader the answer is empty, and not Tracked.
+// Volumes returns what the managers know of volumes.
 func (c *Client) Volumes(ctx context.Context, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
 	return c.plain().Volumes(ctx, req)
 }
@@ -937,11 +907,6 @@ const (
 // brought.
 func MatchRef(ref, id, name string) Match {
 	return plain.MatchRef(ref, id, name)
-}
-
-// Meant is MatchRef.
-func Meant(ref, id, name string) Match {
-	return plain.Meant(ref, id, name)
 }
 
 // Names maps IDs to names.

@@ -20,7 +20,7 @@ func Refusal(format string, args ...any) error {
 
 const refusedHeader = "Shoal-Refused"
 
-// IsRefusal reports whether an error comes from Refusal. Older managers use the same code for calls that they don't know.
+// IsRefusal reports whether an error comes from Refusal. Other errors can have the same code.
 func IsRefusal(err error) bool {
 	wire, ok := errors.AsType[*connect.Error](err)
 	return ok && wire.Meta().Get(refusedHeader) != ""

@@ -14,18 +14,10 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Addresses returns the floating addresses that refs name, or all of them. An older cluster has none.
+// Addresses returns the floating addresses that refs name, or all of them.
 func (c *Client) Addresses(ctx context.Context, refs ...string) ([]*shoalv1.Address, error) {
 	resp, err := c.Control.ListAddresses(ctx, &shoalv1.ListAddressesRequest{Refs: refs})
-	switch {
-	case unknownCall(err) && len(refs) > 0:
-		return nil, connect.NewError(connect.CodeNotFound, fmt.Errorf("no such address: %s", refs[0]))
-	case unknownCall(err):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	}
-	return resp.GetAddresses(), nil
+	return resp.GetAddresses(), err
 }
 
 // CreateAddress creates a floating address, with retries like CreateService.

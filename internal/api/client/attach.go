@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -20,16 +21,8 @@ var ErrNoCluster = errors.New("this node is in no cluster: create one with 'shoa
 // Attacher puts containers of other programs (spec.Owner) on networks. It acts for the agent's
 // node, which may be a worker. Its calls wait for a leader until their context ends.
 type Attacher struct {
-	calls attachCalls
+	calls rpc.ControlClient
 	node  string
-}
-
-// attachCalls are the calls of the Control service that an Attacher makes.
-type attachCalls interface {
-	ListAttachable(context.Context, *shoalv1.ListAttachableRequest) (*shoalv1.ListAttachableResponse, error)
-	ListAttached(context.Context, *shoalv1.ListAttachedRequest) (*shoalv1.ListAttachedResponse, error)
-	ChangeAttached(context.Context, *shoalv1.ChangeAttachedRequest) (*shoalv1.ChangeAttachedResponse, error)
-	OfferAddress(context.Context, *shoalv1.OfferAddressRequest) (*shoalv1.OfferAddressResponse, error)
 }
 
 // Attacher returns an Attacher, or ErrNoCluster.
@@ -41,9 +34,6 @@ func (c *Client) Attacher(ctx context.Context) (*Attacher, error) {
 	a := &Attacher{c.Control, info.GetNode().GetId()}
 	if info.GetCluster() == "" || a.node == "" {
 		return nil, ErrNoCluster
-	}
-	if min(info.GetLevel(), info.GetClusterLevel()) == levelUserAttach {
-		a.calls = userAttach{c.Control}
 	}
 	return a, nil
 }

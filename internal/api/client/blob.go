@@ -6,17 +6,11 @@ import (
 	"fmt"
 	"sync"
 
-	"connectrpc.com/connect"
-
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
-
-// VersionsLevel is the feature level from which secrets and configs can get new versions.
-const VersionsLevel = levels.Versions
 
 // Blobs returns the current versions of all secrets or configs, or those that refs name. Their
 // data may be missing.
@@ -35,10 +29,6 @@ func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blo
 	resp, _, err := sure(ctx, func(ctx context.Context) (*shoalv1.ReplaceBlobResponse, error) {
 		return c.Control.ReplaceBlob(ctx, &shoalv1.ReplaceBlobRequest{Blob: b})
 	})
-	if err != nil && connect.CodeOf(err) == connect.CodeUnimplemented {
-		err = connect.NewError(connect.CodeUnimplemented, fmt.Errorf("the agent is too old to change the content of %s %s: "+
-			"upgrade Shoal on the managers, or create a new %[1]s with another name", b.Kind, b.Name))
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +47,7 @@ func (c *Client) UseVersion(ctx context.Context, b *shoalv1.Blob) ([]*shoalv1.Se
 func (c *Client) Owns(ctx context.Context) func(labels map[string]string) bool {
 	user := sync.OnceValue(func() spec.User {
 		resp, err := c.Control.ShowLogin(ctx, &shoalv1.ShowLoginRequest{})
-		if err != nil { // the leader is older than users, or refuses the change, too
+		if err != nil { // the leader will refuse the change, too
 			return spec.User{}
 		}
 		return api.ToUser(resp.User)

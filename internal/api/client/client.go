@@ -40,7 +40,7 @@ func Through(socket string, h connect.HTTPClient) *Client {
 	o := connect.WithInterceptors(explain{socket}, again{new(atomic.Bool)})
 	effects := connect.WithInterceptors(connect.UnaryInterceptorFunc(noteEffects))
 	local := rpc.NewLocalClient(h, "http://shoal", effects, o)
-	control := rpc.NewControlClient(h, "http://shoal", effects, connect.WithInterceptors(settle{local}), o)
+	control := rpc.NewControlClient(h, "http://shoal", effects, connect.WithInterceptors(settle{}), o)
 	return &Client{socket, control, rpc.NewNodeClient(h, "http://shoal", effects, o), local}
 }
 
@@ -275,11 +275,11 @@ func (c *Client) ServiceOrTask(ctx context.Context, ref string) (*shoalv1.Servic
 		asTask = MatchRef(ref, t.Id, t.Name)
 	}
 	switch best := max(asService, asTask); {
-	case err != nil && connect.CodeOf(err) != connect.CodeNotFound && best < MeantByName:
+	case err != nil && connect.CodeOf(err) != connect.CodeNotFound && best < MatchName:
 		return nil, nil, err
-	case terr != nil && !errors.Is(terr, ErrNotFound) && best < MeantByName:
+	case terr != nil && !errors.Is(terr, ErrNotFound) && best < MatchName:
 		return nil, nil, terr
-	case best == NotMeant:
+	case best == NoMatch:
 		return nil, nil, fmt.Errorf("no such service or task: %s", ref)
 	case asService == best:
 		return svcs[0], nil, nil

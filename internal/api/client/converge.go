@@ -419,8 +419,7 @@ func wired(t *shoalv1.Task) bool {
 	})
 }
 
-// Desired is how many tasks a service should have now. Leaders of before there were
-// modes do not say.
+// Desired is how many tasks a service should have now.
 func Desired(s *shoalv1.Service) int {
 	if s.GetRestored() {
 		return 0

@@ -53,8 +53,7 @@ func TestCompleted(t *testing.T) {
 	}
 }
 
-// TestDesired: of a replicated service the spec says it, whatever a leader of an older
-// version leaves out.
+// TestDesired: of a replicated service the spec says it.
 func TestDesired(t *testing.T) {
 	for want, s := range map[int]*shoalv1.Service{
 		3: {Spec: &shoalv1.ServiceSpec{Replicas: 3}},

@@ -8,7 +8,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
-func TestMeant(t *testing.T) {
+func TestMatchRef(t *testing.T) {
 	for _, c := range []struct {
 		ref, id, name string
 		want          Match

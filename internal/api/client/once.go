@@ -7,15 +7,12 @@ import (
 
 	"connectrpc.com/connect"
 
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/api/rpc"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/model/calls"
 	"github.com/shoalnet/shoal/internal/peer"
 )
 
 // All tries of a change have the same ID. The managers carry out the first that reaches them, and give the others its
-// answer. Managers below levels.Once ignore the ID.
+// answer.
 
 type onceKey struct{}
 
@@ -38,10 +35,4 @@ func identify(ctx context.Context, req connect.AnyRequest) (callerRepeats bool) 
 // It goes by the wall clock, because the other one stands still while a laptop sleeps.
 func forgotten(sent time.Time) bool {
 	return time.Since(sent.Round(0)) > calls.RememberedFor-2*patience
-}
-
-// remembers reports whether the managers remember the IDs of changes.
-func remembers(ctx context.Context, agent rpc.LocalClient) bool {
-	info, err := agent.Info(ctx, &shoalv1.InfoRequest{})
-	return err == nil && info.GetClusterLevel() >= levels.Once
 }

@@ -35,14 +35,11 @@ func (c *Client) AwaitDisconnected(ctx context.Context, network string, of *shoa
 }
 
 // rewired waits until done is true for one task, or for all tasks of a service. It takes IDs,
-// because a name can match both. Older managers return neither ID.
+// because a name can match both.
 func (c *Client) rewired(ctx context.Context, service, task string, done func(*shoalv1.Task) bool) error {
 	req := &shoalv1.WatchRequest{Services: []string{service}}
-	switch {
-	case task != "":
+	if task != "" {
 		req = &shoalv1.WatchRequest{Tasks: []string{task}}
-	case service == "":
-		return nil
 	}
 	watch := c.Watch(req)
 	defer watch.Close()

@@ -26,7 +26,7 @@ func (c *Client) RollbackNetworks(ctx context.Context) (map[string]bool, error) 
 	for stack := range stacks {
 		former, err := c.Control.ShowFormerDeploy(ctx, &shoalv1.ShowFormerDeployRequest{Stack: stack})
 		switch connect.CodeOf(err) {
-		case connect.CodeNotFound, connect.CodePermissionDenied, connect.CodeUnimplemented:
+		case connect.CodeNotFound, connect.CodePermissionDenied:
 			continue
 		}
 		if err != nil {

@@ -113,11 +113,10 @@ func (g again) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.S
 }
 
 // settle makes changes outlast an agent or a leader that is lost while it works on them: it repeats
-// them under the same ID. If the managers are too old for that, it repeats only those that have the
-// same result when made twice. Other changes then return an error that says that the outcome is unknown.
-type settle struct{ agent rpc.LocalClient }
+// them under the same ID.
+type settle struct{}
 
-func (s settle) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (settle) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		if !calls.Changes(req.Spec().Procedure) {
 			return next(ctx, req)
@@ -127,18 +126,12 @@ func (s settle) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if !isCut(err) || callerRepeats {
 			return resp, err
 		}
-		made, code := settled(rpc.Message(req))
-		if made == nil && !remembers(ctx, s.agent) {
-			return resp, err
-		}
 		unknown := err
 		for since := time.Now(); !tooLong(since, err) && sleep.For(ctx, reAsk) && !forgotten(sent); {
 			resp, err = next(ctx, req)
 			switch {
 			case err == nil:
 				return resp, nil
-			case code != 0 && connect.CodeOf(err) == code:
-				return rpc.Answer(made), nil // by the earlier call
 			case !isCut(err) && !IsRetryable(err):
 				return nil, afterCut(err)
 			}
@@ -153,50 +146,6 @@ func (settle) WrapStreamingClient(next connect.StreamingClientFunc) connect.Stre
 
 func (settle) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return next
-}
-
-// settled returns what a change answers if an earlier call of it was carried out, and the code
-// of the error by which the managers tell that; 0: it succeeds again. It returns nil for changes
-// that can't be repeated. An object to remove must be given by its ID, because another object
-// may have got its name in the meantime.
-func settled(req proto.Message) (made proto.Message, code connect.Code) {
-	switch r := req.(type) {
-	case *shoalv1.UpdateNodeRequest:
-		if r.Name == nil {
-			return &shoalv1.UpdateNodeResponse{}, 0
-		}
-	case *shoalv1.UpdateBlobRequest:
-		return &shoalv1.UpdateBlobResponse{}, 0
-	case *shoalv1.ConnectNetworkRequest:
-		return &shoalv1.ConnectNetworkResponse{}, connect.CodeAlreadyExists
-	case *shoalv1.RemoveNetworkRequest:
-		if spec.IsID(r.Ref) {
-			return &shoalv1.RemoveNetworkResponse{}, connect.CodeNotFound
-		}
-	case *shoalv1.UpdateNetworkRequest:
-		return &shoalv1.UpdateNetworkResponse{}, 0
-	case *shoalv1.EncryptNetworkRequest:
-		if spec.IsID(r.GetRef()) {
-			return &shoalv1.EncryptNetworkResponse{}, 0
-		}
-	case *shoalv1.EncryptClusterRequest:
-		return &shoalv1.EncryptClusterResponse{}, 0
-	case *shoalv1.MoveAddressRequest:
-		return &shoalv1.MoveAddressResponse{}, 0
-	case *shoalv1.RemoveAddressRequest:
-		if spec.IsID(r.GetRef()) {
-			return &shoalv1.RemoveAddressResponse{}, connect.CodeNotFound
-		}
-	case *shoalv1.RemoveNodeRequest:
-		if spec.IsID(r.Ref) {
-			return &shoalv1.RemoveNodeResponse{}, connect.CodeNotFound
-		}
-	case *shoalv1.RemoveBlobRequest:
-		if spec.IsID(r.Ref) {
-			return &shoalv1.RemoveBlobResponse{}, connect.CodeNotFound
-		}
-	}
-	return nil, 0
 }
 
 // neverSent tells that there was nobody to send a call to, for the moment.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -15,13 +14,13 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// election is an agent whose leader is lost during the first request, before or after it made
-// the change.
+// election is an agent whose leader is lost during the first request, before or after it made the change.
 type election struct {
 	*fakeAgent
 	made, calls int
 	early       bool // the first request changed nothing
 	networks    []string
+	removedBy   string // the ID of the call that has removed a network
 }
 
 func (e *election) answer() error {
@@ -33,9 +32,13 @@ func (e *election) answer() error {
 	return err
 }
 
-func (e *election) RemoveNetwork(_ context.Context, req *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error) {
+func (e *election) RemoveNetwork(ctx context.Context, req *shoalv1.RemoveNetworkRequest) (*shoalv1.RemoveNetworkResponse, error) {
 	if e.calls == 0 && e.early {
 		return nil, e.answer()
+	}
+	id := rpc.Incoming(ctx).Get(peer.OnceHeader)
+	if id == e.removedBy {
+		return &shoalv1.RemoveNetworkResponse{}, e.answer()
 	}
 	i := slices.Index(e.networks, req.Ref)
 	if i < 0 {
@@ -44,6 +47,7 @@ func (e *election) RemoveNetwork(_ context.Context, req *shoalv1.RemoveNetworkRe
 	}
 	e.networks = slices.Delete(e.networks, i, i+1)
 	e.made++
+	e.removedBy = id
 	return &shoalv1.RemoveNetworkResponse{}, e.answer()
 }
 
@@ -55,8 +59,7 @@ func (e *election) RotateToken(context.Context, *shoalv1.RotateTokenRequest) (*s
 	return &shoalv1.RotateTokenResponse{}, e.answer()
 }
 
-// TestChangesDuringElection checks that a change whose leader was lost is made exactly once, and
-// that the caller is told if this can't be ensured.
+// TestChangesDuringElection checks that a change whose leader was lost is made exactly once.
 func TestChangesDuringElection(t *testing.T) {
 	var e *election
 	a := newFakeAgentAs(t, func(a *fakeAgent) rpc.ControlHandler { e = &election{fakeAgent: a}; return e })
@@ -67,17 +70,13 @@ func TestChangesDuringElection(t *testing.T) {
 			t.Errorf("remove a network: %v, after %d calls it was removed %d times", err, e.calls, e.made)
 		}
 	}
-	*e = election{fakeAgent: a, networks: []string{id, "app"}}
-	if _, err := c.Control.RemoveNetwork(t.Context(), &shoalv1.RemoveNetworkRequest{Ref: "app"}); !IsUnknownOutcome(err) || e.calls != 1 {
-		t.Errorf("remove by a name that another network may have by now: %v, %d calls", err, e.calls)
-	}
 	*e = election{fakeAgent: a}
 	drain := spec.AvailabilityDrain
 	if r, err := c.Control.UpdateNode(t.Context(), &shoalv1.UpdateNodeRequest{Ref: "node1", Availability: &drain}); err != nil || r.Node.GetName() != "node1" || e.calls != 2 {
 		t.Errorf("update a node: %v, %d calls", err, e.calls)
 	}
 	*e = election{fakeAgent: a}
-	if _, err := c.Control.RotateToken(t.Context(), &shoalv1.RotateTokenRequest{}); err == nil || !strings.Contains(err.Error(), "may or may not") || e.calls != 1 {
+	if _, err := c.Control.RotateToken(t.Context(), &shoalv1.RotateTokenRequest{}); err != nil || e.calls != 2 {
 		t.Errorf("rotate a token: %v, %d calls", err, e.calls)
 	}
 	*e = election{fakeAgent: a}

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 )
@@ -53,9 +51,6 @@ func (c *Client) SpreadImage(ctx context.Context, self, image string, nodes []*s
 			turns <- struct{}{}
 			defer func() { <-turns }()
 			err := c.sendImage(ctx, self, i, n, func(s string) { say(n.Name, s) })
-			if connect.CodeOf(err) == connect.CodeUnimplemented { // by an older leader, or node
-				err = c.CopyImage(ctx, self, i.Ref, n.Id)
-			}
 			if err != nil {
 				errs[at] = &SpreadError{n.Name, err}
 				return

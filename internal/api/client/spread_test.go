@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -17,36 +18,34 @@ import (
 	"github.com/shoalnet/shoal/internal/peer"
 )
 
-// oldCluster is a manager and nodes of which some don't know how to take images from others.
-type oldCluster struct {
+// imageCluster is a manager and nodes that take images from others.
+type imageCluster struct {
 	rpc.UnimplementedControlHandler
 	rpc.UnimplementedNodeHandler
 	mu     sync.Mutex
 	loaded map[string]string // by node: what it was sent
 }
 
-func (*oldCluster) FindImage(context.Context, *shoalv1.FindImageRequest) (*shoalv1.FindImageResponse, error) {
+func (*imageCluster) FindImage(context.Context, *shoalv1.FindImageRequest) (*shoalv1.FindImageResponse, error) {
 	return &shoalv1.FindImageResponse{Permit: []byte("permit")}, nil
 }
 
-func (*oldCluster) ImageInspect(context.Context, *shoalv1.ImageInspectRequest) (*shoalv1.ImageInspectResponse, error) {
+func (*imageCluster) ImageInspect(context.Context, *shoalv1.ImageInspectRequest) (*shoalv1.ImageInspectResponse, error) {
 	return &shoalv1.ImageInspectResponse{Image: &shoalv1.Image{Ref: "docker.io/library/web:1", Digest: "sha256:1"}}, nil
 }
 
-func (o *oldCluster) ImageFetch(ctx context.Context, req *shoalv1.ImageFetchRequest, s rpc.ServerStream[shoalv1.ImagePullResponse]) error {
-	switch node := rpc.Incoming(ctx).Get(peer.NodeHeader); node {
-	case "new":
-		o.mu.Lock()
-		o.loaded[node] = fmt.Sprint(req.Image, " ", req.Digest, " from ", req.Nodes, " by ", string(req.Permit))
-		o.mu.Unlock()
-		return s.Send(&shoalv1.ImagePullResponse{Done: req.Image})
-	case "full":
-		return connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the disk is full"))
+func (o *imageCluster) ImageFetch(ctx context.Context, req *shoalv1.ImageFetchRequest, s rpc.ServerStream[shoalv1.ImagePullResponse]) error {
+	node := rpc.Incoming(ctx).Get(peer.NodeHeader)
+	if node == "full" {
+		return connect.NewError(connect.CodeFailedPrecondition, errors.New("the disk is full"))
 	}
-	return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("there is nothing here"))
+	o.mu.Lock()
+	o.loaded[node] = fmt.Sprint(req.Image, " ", req.Digest, " from ", req.Nodes, " by ", string(req.Permit))
+	o.mu.Unlock()
+	return s.Send(&shoalv1.ImagePullResponse{Done: req.Image})
 }
 
-func (*oldCluster) ImageSave(_ context.Context, _ *shoalv1.ImageSaveRequest, s rpc.ServerStream[shoalv1.ImageSaveResponse]) error {
+func (*imageCluster) ImageSave(_ context.Context, _ *shoalv1.ImageSaveRequest, s rpc.ServerStream[shoalv1.ImageSaveResponse]) error {
 	for _, part := range []string{"an ", "archive"} {
 		if err := s.Send(&shoalv1.ImageSaveResponse{Data: []byte(part)}); err != nil {
 			return err
@@ -55,7 +54,7 @@ func (*oldCluster) ImageSave(_ context.Context, _ *shoalv1.ImageSaveRequest, s r
 	return nil
 }
 
-func (o *oldCluster) ImageLoad(ctx context.Context, s rpc.ClientStream[shoalv1.ImageLoadRequest]) (*shoalv1.ImageLoadResponse, error) {
+func (o *imageCluster) ImageLoad(ctx context.Context, s rpc.ClientStream[shoalv1.ImageLoadRequest]) (*shoalv1.ImageLoadResponse, error) {
 	var got strings.Builder
 	for s.Receive() {
 		got.Write(s.Msg().Data)
@@ -66,10 +65,9 @@ func (o *oldCluster) ImageLoad(ctx context.Context, s rpc.ClientStream[shoalv1.I
 	return &shoalv1.ImageLoadResponse{}, s.Err()
 }
 
-// TestSpreadImage: nodes take an image from others, those of an older version are sent the
-// archive, and of one that fails it is said why.
+// TestSpreadImage: nodes take an image from others, a failure names its node, and CopyImage sends the archive.
 func TestSpreadImage(t *testing.T) {
-	o := &oldCluster{loaded: map[string]string{}}
+	o := &imageCluster{loaded: map[string]string{}}
 	mux := http.NewServeMux()
 	mux.Handle(rpc.NewControlHandler(o))
 	mux.Handle(rpc.NewNodeHandler(o))
@@ -77,7 +75,7 @@ func TestSpreadImage(t *testing.T) {
 	defer srv.Close()
 	c := &Client{Control: rpc.NewControlClient(srv.Client(), srv.URL), Node: rpc.NewNodeClient(srv.Client(), srv.URL)}
 	var done []string
-	errs, err := c.SpreadImage(t.Context(), "self", "web:1", []*shoalv1.NodeInfo{{Id: "new", Name: "node2"}, {Id: "old", Name: "node3"}, {Id: "full", Name: "node4"}}, func(node, said string) {
+	errs, err := c.SpreadImage(t.Context(), "self", "web:1", []*shoalv1.NodeInfo{{Id: "new", Name: "node2"}, {Id: "full", Name: "node4"}}, func(node, said string) {
 		if said == "" {
 			done = append(done, node)
 		}
@@ -85,10 +83,14 @@ func TestSpreadImage(t *testing.T) {
 	if err != nil || len(errs) != 1 || errs[0].Error() != "node node4: the disk is full" {
 		t.Errorf("%v, %v", errs, err)
 	}
-	if slices.Sort(done); !slices.Equal(done, []string{"node2", "node3"}) {
+	if !slices.Equal(done, []string{"node2"}) {
 		t.Errorf("%q have the image", done)
 	}
-	if got, want := fmt.Sprint(o.loaded), "map[new:docker.io/library/web:1 sha256:1 from [self] by permit old:an archive]"; got != want {
+	if err := c.CopyImage(t.Context(), "self", "web:1", "other"); err != nil {
+		t.Error(err)
+	}
+	want := "map[new:docker.io/library/web:1 sha256:1 from [self] by permit other:an archive]"
+	if got := fmt.Sprint(o.loaded); got != want {
 		t.Errorf("sent %s, want %s", got, want)
 	}
 }

@@ -8,14 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/docker/go-units"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -34,16 +30,9 @@ type goesOn struct{ error }
 
 func (goesOn) Is(target error) bool { return target == ErrGoesOn }
 
-// Volumes returns what the managers know of volumes. With an older leader the answer is empty, and not Tracked.
+// Volumes returns what the managers know of volumes.
 func (c *Client) Volumes(ctx context.Context, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
-	resp, err := c.Control.ListVolumes(ctx, req)
-	if unknownCall(err) {
-		return &shoalv1.ListVolumesResponse{}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return c.Control.ListVolumes(ctx, req)
 }
 
 // MoveVolume begins or cancels the move of a volume. It retries if the agent or the leader restarts.
@@ -173,21 +162,4 @@ func Note(t *shoalv1.Task) string {
 		message += "; "
 	}
 	return message + t.VolumeNote
-}
-
-// WaitsForData splits the message of a replica that waits for its data into the cause, and the user's choices. It
-// returns false for any other message. From feature level 13 on, the task's status has both in its cause.
-func WaitsForData(message string) (why, choices string, ok bool) {
-	c := oldtext.Task(spec.Cause{}, message)
-	if c.Code != cause.WaitsForData {
-		return "", "", false
-	}
-	return cause.Headline(c), c.Arg(cause.Choices), c.Arg(cause.Choices) != ""
-}
-
-// unknownCall reports whether the agent or the leader is too old for a call.
-func unknownCall(err error) bool {
-	code := connect.CodeOf(err)
-	return code == connect.CodeUnimplemented ||
-		code == connect.CodeFailedPrecondition && causeof.Error(err).Code == cause.OlderVersion
 }

@@ -17,7 +17,7 @@ const (
 	watchTick = 500 * time.Millisecond
 	// watchSilence is without a word from the leader, who has one every second.
 	watchSilence = 5 * time.Second
-	// watchPoll is between questions to a leader of a version that is not to be watched.
+	// watchPoll is the pause between polls of a leader that has refused the watch.
 	watchPoll = 50 * time.Millisecond
 )
 
@@ -85,7 +85,7 @@ func (w *Watcher) next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 		return w.last, ctx.Err()
 	case m := <-w.told:
 		w.heard = time.Now()
-		if m.err == nil && w.complete(m.resp) {
+		if m.err == nil {
 			w.last = m.resp
 			return w.last, nil
 		}
@@ -99,7 +99,7 @@ func (w *Watcher) next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 			}
 			return w.last, m.err
 		}
-		// A leader of before there was Watch, or its lists. What else is wrong is said of questions, too.
+		// The leader refuses a watch of very many objects. A poll returns any other error again.
 		w.polls = true
 		return w.ask(ctx)
 	case <-silence.C:
@@ -108,12 +108,6 @@ func (w *Watcher) next(ctx context.Context) (*shoalv1.WatchResponse, error) {
 	case <-tick:
 		return w.last, w.outage
 	}
-}
-
-// complete reports whether an answer has the lists that were asked for. An older leader ignores those requests.
-func (w *Watcher) complete(r *shoalv1.WatchResponse) bool {
-	return (w.req.Volumes == nil || r.Volumes != nil) && (w.req.Addresses == nil || r.Addresses != nil) &&
-		(w.req.Nodes == nil || r.Nodes != nil)
 }
 
 // open begins a stream. What it brings is taken over as fast as it comes, the newest

@@ -36,7 +36,7 @@ func (a *watchedAgent) Watch(ctx context.Context, req *shoalv1.WatchRequest, str
 }
 
 // TestWatcher: it tells how things are and become, over the end of an agent, and of
-// leaders that are only to be asked.
+// a leader that refuses the watch.
 func TestWatcher(t *testing.T) {
 	for _, knows := range []bool{true, false} {
 		f := newFakeAgentAs(t, func(a *fakeAgent) rpc.ControlHandler { return &watchedAgent{a, knows} })
@@ -138,7 +138,7 @@ func TestWatcherTellsTheEndOfAnEarlierContext(t *testing.T) {
 	}
 }
 
-// watchedAgent is a fakeAgent whose leader may be of a version that has Watch.
+// watchedAgent is a fakeAgent whose leader accepts a watch if knows is set.
 type watchedAgent struct {
 	*fakeAgent
 	knows bool

@@ -70,9 +70,7 @@ func TestWaitsWithEachLeader(t *testing.T) {
 			}
 			return s.Send(a.look())
 		},
-		"without Watch": func(*listingAgent, stream) error { return fail(connect.CodeUnimplemented) },
 		"refuses lists": func(*listingAgent, stream) error { return fail(connect.CodeInvalidArgument) },
-		"ignores lists": func(_ *listingAgent, s stream) error { return s.Send(&shoalv1.WatchResponse{}) },
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -22,9 +22,6 @@ func Message(in interface{ Any() any }) proto.Message {
 	return in.Any().(proto.Message).ProtoReflect().Interface()
 }
 
-// Answer returns the response for an interceptor that answers a unary call itself.
-func Answer(m proto.Message) connect.AnyResponse { return connect.NewResponse(&message{m}) }
-
 // receives returns the initializer that gives each received message the type that a descriptor describes.
 func receives(d protoreflect.MessageDescriptor) func(connect.Spec, any) error {
 	t, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())

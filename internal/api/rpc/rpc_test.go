@@ -44,7 +44,7 @@ func TestInterceptorsGetAndGiveMessages(t *testing.T) {
 	answers := connect.UnaryInterceptorFunc(func(connect.UnaryFunc) connect.UnaryFunc {
 		return func(_ context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			image := Message(req).(*shoalv1.ImageInspectRequest).GetImage()
-			return Answer(&shoalv1.ImageInspectResponse{Image: &shoalv1.Image{Ref: image}}), nil
+			return connect.NewResponse(&message{&shoalv1.ImageInspectResponse{Image: &shoalv1.Image{Ref: image}}}), nil
 		}
 	})
 	_, intercepted := NewNodeHandler(UnimplementedNodeHandler{}, connect.WithInterceptors(answers))

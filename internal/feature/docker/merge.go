@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -82,9 +81,6 @@ func withMarks(posted, before string) string {
 	}
 	return marks + posted[1:]
 }
-
-// PostedLevel is the feature level from which on the managers keep what Posted returns.
-const PostedLevel = levels.Posted
 
 // Posted is what [spec.ServiceSpec] keeps of a spec that a Docker client posted.
 func Posted(s swarm.ServiceSpec) string {

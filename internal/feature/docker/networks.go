@@ -12,7 +12,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -182,14 +181,9 @@ func FitAttachments(in []swarm.NetworkAttachmentConfig, publishes bool, find fun
 
 // Asked returns what a network keeps of its request, for Docker's API to show.
 func Asked(in network.CreateRequest) *shoalv1.AskedNetwork {
-	return &shoalv1.AskedNetwork{Attachable: in.Attachable, Options: in.Options}
-}
-
-// AskedAt is [Asked] with all that a cluster of a feature level can keep.
-func AskedAt(in network.CreateRequest, level int) *shoalv1.AskedNetwork {
-	out := Asked(in)
+	out := &shoalv1.AskedNetwork{Attachable: in.Attachable, Options: in.Options}
 	// Only for a bridge does Docker leave out the gateway that it has chosen.
-	if level < levels.BareSubnets || in.IPAM == nil || in.ConfigOnly || cmp.Or(in.Driver, spec.DriverBridge) != spec.DriverBridge {
+	if in.IPAM == nil || in.ConfigOnly || cmp.Or(in.Driver, spec.DriverBridge) != spec.DriverBridge {
 		return out
 	}
 	for _, c := range in.IPAM.Config {

@@ -8,17 +8,15 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// TestOOMKilled checks that a health check can't make a container look killed, on a new node or an older one.
+// TestOOMKilled checks that a health check can't make a container look killed.
 func TestOOMKilled(t *testing.T) {
 	for why, want := range map[spec.Cause]bool{
 		cause.New(cause.OutOfMemory, cause.Detail, "out of memory: the kernel killed it"): true,
 		cause.New(cause.Unhealthy, cause.ExitCode, "1", cause.Output, "out of memory"):    false,
 	} {
-		for _, sent := range []spec.Cause{why, {}} {
-			task := spec.Task{Status: spec.TaskStatus{State: spec.TaskFailed, Message: cause.Text(why), Cause: sent}}
-			if got := containerOf(api.Task(task), task, nil, nil).State.OOMKilled; got != want {
-				t.Errorf("OOMKilled is %v for %+v", got, task.Status)
-			}
+		task := spec.Task{Status: spec.TaskStatus{State: spec.TaskFailed, Message: cause.Text(why), Cause: why}}
+		if got := containerOf(api.Task(task), task, nil, nil).State.OOMKilled; got != want {
+			t.Errorf("OOMKilled is %v for %+v", got, task.Status)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (p *Plan) networkRequest(n networkRequest) (*shoalv1.CreateNetworkRequest, 
 		req.Node = p.node
 	}
 	req.Unattachable = p.settings.Import && !n.Attachable
-	req.Asked = docker.AskedAt(n, p.level)
+	req.Asked = docker.Asked(n)
 	return req, nil
 }
 

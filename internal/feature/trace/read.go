@@ -2,10 +2,7 @@ package trace
 
 import (
 	"context"
-	"errors"
 	"time"
-
-	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
@@ -20,14 +17,7 @@ func onNode[Q, A any](call func(context.Context, *Q) (*A, error), wait time.Dura
 	return func(ctx context.Context, node string, req *Q) (*A, error) {
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		resp, err := call(rpc.OnNode(ctx, node), req)
-		if connect.CodeOf(err) == connect.CodeUnimplemented {
-			return nil, errors.New("its version of Shoal is too old")
-		}
-		if err != nil {
-			return nil, err
-		}
-		return resp, nil
+		return call(rpc.OnNode(ctx, node), req)
 	}
 }
 

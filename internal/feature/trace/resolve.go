@@ -11,7 +11,7 @@ import (
 )
 
 // resolveUnless asks a task's own name server for a name. It returns nil with skip, or if no name server can be asked:
-// the source is no task, or has none, or its node runs an older version.
+// the source is no task, or has no name server, or its node fails.
 func (c Cluster) resolveUnless(ctx context.Context, skip bool, src end, name string) *shoalv1.TraceResponse {
 	if _, err := netip.ParseAddr(name); err == nil || skip || src.task == nil {
 		return nil

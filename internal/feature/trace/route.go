@@ -175,7 +175,7 @@ func (c Cluster) entries(proxies, bound []string) (out []entry) {
 }
 
 // checkTLS ends the paths to those replicas that have understood none of the proxy's requests, as with a wrong scheme.
-// replicas has the ID for each path. An older node can't tell, and its paths stay.
+// replicas has the ID for each path.
 func (c Cluster) checkTLS(ctx context.Context, paths []Path, replicas []string, e entry, info *shoalv1.RouteInfo) {
 	route, answers := api.ToRoute(info.GetRoute()), make([]*shoalv1.TraceResponse, len(paths))
 	var wg sync.WaitGroup

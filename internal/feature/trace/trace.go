@@ -719,7 +719,7 @@ func (c Cluster) silent(id string, err error) (verdict, hint string) {
 	if code := connect.CodeOf(err); code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
 		return fmt.Sprintf("lost: %s doesn't respond, so it or its agent is down", c.nodeName(id)), "see 'shoal node ls', and start the agent with 'systemctl start shoal'"
 	}
-	return fmt.Sprintf("not known: %s can't trace packets: %s", c.nodeName(id), err), "upgrade Shoal there if it is older than here"
+	return fmt.Sprintf("not known: %s can't trace packets: %s", c.nodeName(id), err), "run 'shoal doctor' there"
 }
 
 func (c Cluster) task(id string) *shoalv1.Task {

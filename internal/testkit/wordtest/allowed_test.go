@@ -31,6 +31,7 @@ var allowed = map[string]struct {
 	"agent/internal/checks/firewall.go": {1, "agent.Config.Blocked promises texts with ingress.BeforeAdvice"},
 	"agent/internal/nodeapi/exec.go":    {1, "runtime.Maker promises spec.NeverStarted"},
 	"agent/internal/runner/life.go":     {1, "runtime.Maker promises spec.NeverStarted"},
+	"client/deprecated.go":              {2, "client.WaitsForData takes a message"},
 	"spec/task.go":                      {1, "logs of all levels mark a created task with NeverStarted"},
 	"internal/state/canary.go":          {1, "the verdict is a state"},
 	"overlay/vxlan/host.go":             {1, "the alias that marks a device as Shoal's"},
@@ -39,7 +40,7 @@ var allowed = map[string]struct {
 	// Replacements of a text that the same function has made, whatever its words are.
 	"cmd/shoal/internal/cli/errortext.go":     {1, "the text of an error inside of the one that wraps it"},
 	"cmd/shoal/internal/contexts/link.go":     {1, "a typed error inside of another"},
-	"internal/api/access/hide.go":             {1, "the text of a cause inside of its message"},
+	"internal/api/access/hide.go":             {3, "the text of a cause inside of its message, and of a check's outcome in any text"},
 	"internal/feature/ui/problems/service.go": {2, "the advice to read the logs"},
 
 	// Flags, whose names never change. With other words around it, a flag is only shown as it is.

@@ -43,3 +43,15 @@ func TestErrorsForPrograms(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownCall(t *testing.T) {
+	t.Setenv(errorsVar, "")
+	unknown := connect.NewError(connect.CodeUnimplemented, errors.New("there is no such API method"))
+	for _, err := range []error{unknown, fmt.Errorf("task a: %w", unknown), failures{unknown}} {
+		var b bytes.Buffer
+		WriteError(&b, err)
+		if want := "shoal: there is no such API method" + unknownCallHint + "\n"; b.String() != want {
+			t.Errorf("got %q, want %q", b.String(), want)
+		}
+	}
+}

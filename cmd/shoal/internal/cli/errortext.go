@@ -10,12 +10,19 @@ import (
 	"github.com/shoalnet/shoal/internal/base/printable"
 )
 
+// unknownCallHint follows the error of an agent that lacks a call.
+const unknownCallHint = ": the node may run an older version of Shoal than this command: " +
+	"compare them with 'shoal version' and 'shoal node ls -o wide'"
+
 // errorText returns the message of an error for people. A new line begins only before or after an error that it wraps,
 // as with errors.Join, so that a text which the message quotes begins none. The parts of an agent's error aren't known:
 // its further lines are indented.
 func errorText(err error) string {
 	text := client.Message(err)
 	if coded, ok := errors.AsType[*connect.Error](err); ok {
+		if coded.Code() == connect.CodeUnimplemented {
+			text += unknownCallHint
+		}
 		err = coded.Unwrap()
 		if _, joined := err.(interface{ Unwrap() []error }); !joined {
 			return printable.Indented(text)

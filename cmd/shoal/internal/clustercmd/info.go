@@ -189,7 +189,8 @@ func dockerInfo(ctx context.Context, c *cli.Env, m *shoalv1.InfoResponse, format
 	return out, nil
 }
 
-// machineOf returns the machine of an agent. An older one doesn't tell it, and runs on this machine.
+// machineOf returns the machine of an agent. 'shoal version' also asks agents of the first releases, which don't
+// tell it, and run on this machine.
 func machineOf(m *shoalv1.InfoResponse) *shoalv1.Machine {
 	if m.GetMachine() == nil {
 		return machine.Describe()

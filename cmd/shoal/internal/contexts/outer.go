@@ -16,7 +16,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/peer"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // The docker command checks a manager's certificate by the address that it connects to. Behind a NAT, the managers
@@ -74,9 +73,8 @@ func (c *Context) ForDocker(ctx context.Context, warn io.Writer) error {
 			return c.Save()
 		}
 		if time.Now().After(end) || !sleep.For(ctx, followerWait/30) {
-			return fmt.Errorf("the docker command would refuse the manager at %s, whose certificate lacks that address: upgrade "+
-				"all managers to feature level %d, or add the context with a host name for --addr. If that is a worker: %s",
-				wrong.Host, spec.LevelTeams, needsManager)
+			return fmt.Errorf("the docker command would refuse the manager at %s, whose certificate lacks that address: "+
+				"add the context with a host name for --addr. If that is a worker: %s", wrong.Host, needsManager)
 		}
 	}
 }

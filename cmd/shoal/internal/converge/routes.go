@@ -73,7 +73,7 @@ func servedNote(c *shoalv1.CertificateInfo) (string, bool) {
 
 // SecretRoutes waits until the proxy's nodes have the new version of a secret that routes use.
 func SecretRoutes(ctx context.Context, c *cli.Env, secret string) {
-	resp, _ := c.API().Routes(ctx, &shoalv1.ListRoutesRequest{}) // older managers have no routes
+	resp, _ := c.API().Routes(ctx, &shoalv1.ListRoutesRequest{}) // the secret has changed, even if this fails
 	uses := func(r *shoalv1.RouteInfo) bool { return slices.Contains(api.ToRoute(r.Route).Secrets(), secret) }
 	if i := slices.IndexFunc(resp.GetRoutes(), uses); i >= 0 { // all its hosts change together
 		Routes(ctx, c, &shoalv1.ListRoutesRequest{Host: resp.Routes[i].Route.Host})
@@ -84,7 +84,7 @@ func SecretRoutes(ctx context.Context, c *cli.Env, secret string) {
 func WarnOfDoors(ctx context.Context, c *cli.Env) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the change is made, and may have cost the managers their leader
 	defer cancel()
-	if resp, err := c.API().Routes(ctx, &shoalv1.ListRoutesRequest{WarningsOnly: true}); err == nil { // older managers can't tell
+	if resp, err := c.API().Routes(ctx, &shoalv1.ListRoutesRequest{WarningsOnly: true}); err == nil {
 		WarnOfRoutes(c, resp)
 	}
 }

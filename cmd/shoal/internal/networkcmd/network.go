@@ -62,7 +62,7 @@ func netCreate(c *cli.Env) *cobra.Command {
 				return cli.UsageError(cmd, err)
 			}
 			if req.Policy == spec.PolicyAllow {
-				req.Policy = "" // the default, which older managers know
+				req.Policy = "" // the default is stored as empty
 			}
 			create := c.API().CreateNetwork
 			if req.ConfigOnly {

@@ -117,9 +117,7 @@ func awaitVoter(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, limit time
 	for end := time.Now().Add(limit); ; {
 		now, err := w.Next(ctx)
 		if err == nil {
-			told := false // a leader of an older version says of nobody that he votes
 			for _, o := range now.Nodes.Nodes {
-				told = told || o.Voter
 				switch {
 				case o.Id != n.Id:
 				case o.Voter:
@@ -134,9 +132,6 @@ func awaitVoter(ctx context.Context, c *cli.Env, n *shoalv1.NodeInfo, limit time
 					done()
 					done = c.Progress(what + ": " + far)
 				}
-			}
-			if !told {
-				return nil
 			}
 		}
 		if ctx.Err() != nil {

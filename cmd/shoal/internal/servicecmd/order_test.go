@@ -21,11 +21,11 @@ func TestOrderFlag(t *testing.T) {
 	mounts := []spec.Mount{{Type: spec.MountVolume, Source: "data", Target: "/data"}}
 	delayed := &spec.UpdateConfig{Parallelism: 1, Order: spec.StartFirst, Monitor: spec.DefaultMonitor} // as version 4 stored it
 	for _, k := range []struct {
-		args   string
-		was    *spec.UpdateConfig
-		mounts []spec.Mount
-		order  string // that is in force
-		refuse bool   // an older leader would refuse it
+		args    string
+		was     *spec.UpdateConfig
+		mounts  []spec.Mount
+		order   string // that is in force
+		overlap bool
 	}{
 		{"", nil, mounts, spec.StopFirst, false},
 		{"", nil, nil, spec.StartFirst, false},
@@ -48,7 +48,7 @@ func TestOrderFlag(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Spec.Update = api.ToUpdateConfig(edit.Spec.Update)
-		if got := s.Spec.UpdatePolicy(); got.Order != k.order || got.Parallelism != 1 && k.was == nil || s.Spec.Update != nil && s.Spec.Update.Overlap != k.refuse {
+		if got := s.Spec.UpdatePolicy(); got.Order != k.order || got.Parallelism != 1 && k.was == nil || s.Spec.Update != nil && s.Spec.Update.Overlap != k.overlap {
 			t.Errorf("%q after %+v: %+v, want %s", k.args, k.was, s.Spec.Update, k.order)
 		}
 		wire := api.Service(s, 0)

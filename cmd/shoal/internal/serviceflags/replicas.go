@@ -33,7 +33,7 @@ var replicaSettings = []setting{
 }
 
 func setMode(d *draft, mode string) error {
-	if mode != spec.ModeReplicated { // older managers know this mode only as the empty one
+	if mode != spec.ModeReplicated { // the default is stored as empty
 		d.Spec.Mode = mode
 	}
 	if (spec.ServiceSpec{Mode: mode}).Global() {

@@ -86,7 +86,7 @@ func policySettings(kind string, field func(*shoalv1.ServiceSpec) **shoalv1.Upda
 				"or stop-first (for programs that can't run twice); " +
 				"default: start-first, or stop-first if tasks write to a volume or bind mount",
 			set: func(d *draft, order string) error {
-				// Managers of older versions refuse Overlap, so it is sent only if it matters.
+				// Overlap lets two replicas write at once, so it is set only for a service that writes now.
 				overlap := order == spec.StartFirst && d.container.WritesNode()
 				return change(d, func(u *spec.UpdateConfig) { u.Order, u.Overlap = order, overlap })
 			},

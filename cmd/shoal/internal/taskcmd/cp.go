@@ -213,7 +213,7 @@ func answered(c *cli.Env, msg *shoalv1.CopyResponse, err error, task string) (*s
 	case errors.Is(err, io.EOF):
 		return nil, fmt.Errorf("task %s: the connection to its node was lost during the copy: copy it again", task)
 	case err != nil:
-		return nil, older(c.API().Explain(err), "cp", task)
+		return nil, c.API().Explain(err)
 	case msg.GetFailed() != "":
 		return nil, errors.New(msg.GetFailed())
 	case msg.GetDone():

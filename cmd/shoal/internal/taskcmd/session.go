@@ -65,8 +65,8 @@ func (s *session) send(r *shoalv1.ExecRequest) error {
 // signalTimeout bounds what a signal waits for the node.
 const signalTimeout = 3 * time.Second
 
-// signal sends the program a signal, and tells whether its node took it. Older agents take it by
-// the session's stream only, where it waits behind unread input.
+// signal sends the program a signal, and tells whether its node took it. If that call fails, the signal goes by
+// the session's stream, where it waits behind unread input.
 func (s *session) signal(sig int32) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, signalTimeout)
 	defer cancel()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -51,20 +50,12 @@ of it is replaced.`,
 					return err
 				}
 				_, err = c.Node().Kill(rpc.OnNode(ctx, t.Node), &shoalv1.KillRequest{Task: t.Id, Signal: sig})
-				return older(err, "kill", t.Name)
+				return err
 			})
 		}}
 	cmd.Flags().StringVarP(&sig, "signal", "s", "KILL", "signal: a name, such as HUP, or a number")
 	_ = cmd.RegisterFlagCompletionFunc("signal", signalNames)
 	return cmd
-}
-
-// older says of a node that does not know a request that its version is older.
-func older(err error, what, task string) error {
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return fmt.Errorf("%s of task %s: its node runs an older version of Shoal, which doesn't support this: upgrade it", what, task)
-	}
-	return err
 }
 
 func attachCmd(c *cli.Env) *cobra.Command {

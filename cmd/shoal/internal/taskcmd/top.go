@@ -24,7 +24,7 @@ include the column PID. PIDs are those of the node.`,
 			}
 			resp, err := c.Node().Top(rpc.OnNode(ctx, t.Node), &shoalv1.TopRequest{Task: t.Id, Args: args[1:]})
 			if err != nil {
-				return older(err, "top", t.Name)
+				return err
 			}
 			if len(resp.Lines) < 2 {
 				return fmt.Errorf("task %s has no running process", t.Name)

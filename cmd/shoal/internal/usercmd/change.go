@@ -1,8 +1,6 @@
 package usercmd
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,7 +15,6 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/contexts"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -63,13 +60,10 @@ func (s *settings) check(u *shoalv1.User) error {
 	return api.ToUser(u).Validate()
 }
 
-// prepare returns the request for a credential, if one is asked for. It fails if the managers would ignore a flag.
-func (s *settings) prepare(cmd *cobra.Command, c *cli.Env) (req *shoalv1.CredentialRequest, err error) {
-	if s.credential || len(s.quota) > 0 {
-		err = needTeams(cmd.Context(), c)
-	}
-	if err != nil || !s.credential {
-		return nil, err
+// prepare returns the request for a credential, if one is asked for.
+func (s *settings) prepare(cmd *cobra.Command) (req *shoalv1.CredentialRequest, err error) {
+	if !s.credential {
+		return nil, nil
 	}
 	if req = new(shoalv1.CredentialRequest); cmd.Flags().Changed("expires") {
 		req.ExpiresMs = s.expires.Milliseconds()
@@ -78,22 +72,10 @@ func (s *settings) prepare(cmd *cobra.Command, c *cli.Env) (req *shoalv1.Credent
 	return req, err
 }
 
-func needTeams(ctx context.Context, c *cli.Env) error {
-	info, err := c.Local().Info(ctx, &shoalv1.InfoRequest{})
-	if err != nil {
-		return err
-	}
-	if level := cmp.Or(info.ClusterLevel, info.Level); level < levels.Teams {
-		return fmt.Errorf("quotas and credentials need all managers at feature level %d, and the cluster is at level %d: "+
-			"upgrade them", levels.Teams, level)
-	}
-	return nil
-}
-
 func (s *settings) printCredential(c *cli.Env, login *shoalv1.Login) error {
 	keys := login.GetUser().GetKeys()
 	if len(keys) == 0 {
-		return errors.New("the leader has made no credential: upgrade it, and run 'shoal user update --credential'")
+		return errors.New("the leader has made no credential: run 'shoal user update --credential'")
 	}
 	if s.quiet {
 		fmt.Fprintln(c.Out, s.key.Credential(login))
@@ -139,7 +121,7 @@ func create(c *cli.Env) *cobra.Command {
 				return cli.UsageError(cmd, err)
 			}
 			req := &shoalv1.CreateUserRequest{User: u, ExpiresMs: s.expires.Milliseconds()}
-			if req.Credential, err = s.prepare(cmd, c); err != nil {
+			if req.Credential, err = s.prepare(cmd); err != nil {
 				return err
 			}
 			resp, err := c.Control().CreateUser(cmd.Context(), req)
@@ -185,7 +167,7 @@ role than deploy takes stacks, grants and quota away. Running services keep what
 			if err := s.change(u, req, oldStacks, oldGrants); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			if req.Credential, err = s.prepare(cmd, c); err != nil {
+			if req.Credential, err = s.prepare(cmd); err != nil {
 				return err
 			}
 			for _, ref := range req.RemoveKeys {

@@ -3,7 +3,6 @@ package volumecmd
 import (
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,15 +18,7 @@ func download(c *cli.Env, cmd *cobra.Command, req *shoalv1.VolumeExportRequest, 
 	if err != nil {
 		return err
 	}
-	first := true
 	return c.API().Explain(localfile.Download(stream, out, func(msg *shoalv1.VolumeExportResponse) []byte {
-		if first && !msg.GetCanPause() {
-			warnOfOlderNode(c, cmd, req.GetName(), node)
-		}
-		if first && req.GetTempDir() != "" && !msg.GetHasTempDir() {
-			fmt.Fprintln(c.Err, "warning: --temp-dir has no effect, because the volume's node runs an older version")
-		}
-		first = false
 		if note := msg.GetNote(); note != "" {
 			fmt.Fprintf(c.Err, "%s: %s\n", req.GetName(), note)
 		}
@@ -36,20 +27,4 @@ func download(c *cli.Env, cmd *cobra.Command, req *shoalv1.VolumeExportRequest, 
 		}
 		return msg.GetData()
 	}))
-}
-
-// warnOfOlderNode warns if tasks use a volume whose node can't pause them.
-func warnOfOlderNode(c *cli.Env, cmd *cobra.Command, name, node string) {
-	users := "its writers"
-	if list, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), node), &shoalv1.VolumeListRequest{}); err == nil {
-		for _, v := range list.GetVolumes() {
-			if v.GetName() == name {
-				users = strings.Join(v.GetInUse(), ", ")
-			}
-		}
-	}
-	if users != "" {
-		fmt.Fprintf(c.Err, "warning: the archive may be inconsistent: the node of volume %s runs an older version, which doesn't pause %s. "+
-			"Upgrade the node, or stop the writers first\n", name, users)
-	}
 }

@@ -29,9 +29,6 @@ func listCopies(ctx context.Context, c *cli.Env, quiet bool) error {
 	if err != nil {
 		return err
 	}
-	if !known.Tracked {
-		return errors.New("the managers don't keep track of volumes below feature level 8: upgrade them, or use --node")
-	}
 	rows, all := [][]string{{"VOLUME NAME", "NODE", "WRITTEN BY", "NOTE"}}, []copyRow{}
 	for i, v := range known.Copies {
 		row := copyRow{v.Name, v.NodeName, append([]string{}, v.Writers...), copyNote(v, known)}

@@ -82,9 +82,6 @@ func volumeCreate(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if made := resp.GetVolume(); req.GetDriver() != "" && made.GetDriver() == "" {
-				return fmt.Errorf("the node has made %s a local volume: upgrade Shoal there, and remove it", made.GetName())
-			}
 			fmt.Fprintln(c.Out, resp.Volume.Name)
 			return nil
 		}}

@@ -14,9 +14,6 @@ func isNodeBridge(n *shoalv1.Network) bool { return spec.IsNodeBridge(n.GetName(
 
 // bridgeOf returns the ID of a node's network "bridge", and creates that network if the node has none.
 func (e engine) bridgeOf(ctx context.Context, node string) (string, error) {
-	if !e.ownsNames() {
-		return spec.DefaultNetwork, nil
-	}
 	id, err := e.findBridge(ctx, node)
 	if id != "" || err != nil {
 		return id, err
@@ -46,7 +43,7 @@ func (e engine) findBridge(ctx context.Context, node string) (id string, _ error
 func (s *Server) withSubnet(ctx context.Context, bridge *shoalv1.Network) *shoalv1.Network {
 	m, err := s.info(ctx)
 	e := s.engineOf(m)
-	if err != nil || s.readOnly || !e.ownsNames() {
+	if err != nil || s.readOnly || !e.assigned() {
 		return bridge
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)

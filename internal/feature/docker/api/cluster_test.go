@@ -20,8 +20,8 @@ import (
 	moby "github.com/moby/moby/client"
 
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
@@ -112,9 +112,9 @@ func newManager(t *testing.T) *testNode {
 	t.Parallel()
 	n := newNode(t, "n-1")
 	must(t, errOf(n.SwarmInit(t.Context(), moby.SwarmInitOptions{})))
-	n.await("the cluster keeps posted specs", func() error {
+	n.await("the cluster has this build's level", func() error {
 		m, err := New(n.own, "", nil).info(t.Context())
-		if err == nil && m.ClusterLevel < docker.PostedLevel {
+		if err == nil && m.ClusterLevel < levels.Current {
 			return fmt.Errorf("feature level %d", m.ClusterLevel)
 		}
 		return err

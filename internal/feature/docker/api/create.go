@@ -60,11 +60,10 @@ func (s *Server) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if e.info.GetClusterLevel() >= spec.LevelContainers {
-		var whole bool
-		if req.Docker, whole = posted.Encode(); !whole {
-			warnings = append(warnings, "the configuration is too long to keep: inspect will show it in other words")
-		}
+	var whole bool
+	req.Docker, whole = posted.Encode()
+	if !whole {
+		warnings = append(warnings, "the configuration is too long to keep: inspect will show it in other words")
 	}
 	t, err := e.CreateTask(ctx, req)
 	if err != nil {

@@ -273,7 +273,7 @@ func (s *Server) remove(ctx context.Context, c containers.Container, volumes boo
 		asking, cancel := context.WithTimeout(ctx, askTime)
 		defer cancel()
 		_, err := s.c.Node.VolumeKeep(rpc.OnNode(asking, c.GetNode()), &shoalv1.VolumeKeepRequest{Names: names})
-		if err != nil && c.VolumeDir != "" { // else its node is down, or too old to keep them
+		if err != nil && c.VolumeDir != "" { // else its node is down
 			return err
 		}
 	}

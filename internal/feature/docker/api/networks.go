@@ -28,7 +28,7 @@ const ingressNetwork = "ingress"
 
 // ownBridges returns a worker's bridges, as far as the managers answer.
 func (e engine) ownBridges(ctx context.Context) docker.Networks {
-	if !e.ownsNames() || e.readOnly {
+	if !e.assigned() || e.readOnly {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
@@ -120,7 +120,7 @@ func (e engine) networkOf(ctx context.Context, node, ref string) (string, error)
 	if ref == containers.Bridge {
 		return e.bridgeOf(ctx, node)
 	}
-	if !e.ownsNames() || slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, ref) {
+	if slices.Contains([]string{spec.DefaultNetwork, spec.HostNetwork, spec.NoneNetwork}, ref) {
 		return ref, nil
 	}
 	all, _, err := e.Networks(ctx)
@@ -340,18 +340,13 @@ func (s *Server) createNetwork(ctx context.Context, in network.CreateRequest, re
 	if err != nil {
 		return nil, err
 	}
-	if e.info.GetClusterLevel() < spec.LevelTeams {
-		req.IpamOptions = nil
-	}
 	if req.GetConfigOnly() {
 		return e.CreateNetworkConfig(ctx, req)
 	}
 	if req.GetDriver() == spec.DriverBridge {
 		req.Node = e.id() // as in Docker, it is this engine's
 	}
-	if e.ownsNames() {
-		req.Engine, req.Asked = e.id(), docker.AskedAt(in, int(e.info.GetClusterLevel()))
-	}
+	req.Engine, req.Asked = e.id(), docker.Asked(in)
 	return e.CreateNetwork(ctx, req)
 }
 

@@ -8,7 +8,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/docker/internal/containers"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -83,10 +82,8 @@ func (s *Server) recordRemote(ctx context.Context, c containers.Container, actio
 		Replica: c.GetService() != "",
 	}
 	s.log.Info("Docker's API: changed a container of another node", "action", action, "container", c.GetName(), "on", change.GetNode())
-	if m.GetClusterLevel() >= levels.Engines {
-		if _, err := s.c.Control.NoteRemoteChange(ctx, &shoalv1.NoteRemoteChangeRequest{Change: change}); err != nil {
-			s.log.Debug("Docker's API: can't record an event", "action", action, "error", err)
-		}
+	if _, err := s.c.Control.NoteRemoteChange(ctx, &shoalv1.NoteRemoteChangeRequest{Change: change}); err != nil {
+		s.log.Debug("Docker's API: can't record an event", "action", action, "error", err)
 	}
 	for _, node := range []string{"", c.GetNode()} {
 		s.recordOn(ctx, node, "container", spec.RemotePrefix+action, c.GetId(), "name", c.GetName(), "node", change.GetNode(), "from", change.GetFrom())

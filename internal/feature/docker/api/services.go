@@ -155,12 +155,6 @@ func auth(r *http.Request) string {
 	return a
 }
 
-// atLevel reports whether the cluster has a feature level.
-func (s *Server) atLevel(ctx context.Context, level int32) bool {
-	m, err := s.info(ctx)
-	return err == nil && m.ClusterLevel >= level
-}
-
 func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	in, err := posted(r)
@@ -192,11 +186,9 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	if w := s.pin(ctx, nil, &sp.Task); w != "" {
 		warnings = append(warnings, w)
 	}
-	if s.atLevel(ctx, docker.PostedLevel) {
-		in.TaskTemplate.ContainerSpec.Image = sp.Task.Image
-		sp.Docker = docker.Posted(in)
-		docker.SetFollowsTag(&sp, follows)
-	}
+	in.TaskTemplate.ContainerSpec.Image = sp.Task.Image
+	sp.Docker = docker.Posted(in)
+	docker.SetFollowsTag(&sp, follows)
 	v, err := s.c.CreateServiceBy(ctx, &shoalv1.CreateServiceRequest{Spec: api.ServiceSpec(sp), Earlier: listed(ctx, spec.StackOf(sp.Labels))})
 	if err != nil {
 		return serviceTaken(ctx, s.c, err, sp.Name)
@@ -311,9 +303,7 @@ func (s *Server) changed(r *http.Request, v *shoalv1.Service) (*shoalv1.ServiceS
 	if !replacesTasks(was, sp) {
 		follows = docker.FollowsTag(was) // the note alone must not make a new version
 	}
-	if docker.SetFollowsTag(&sp, follows); !s.atLevel(ctx, docker.PostedLevel) {
-		sp.Docker = ""
-	}
+	docker.SetFollowsTag(&sp, follows)
 	return api.ServiceSpec(sp), append(warnings, fitted...), nil
 }
 

@@ -27,7 +27,6 @@ func (s *Server) containerStats(w http.ResponseWriter, r *http.Request) error {
 		_, err := w.Write(compact(container.StatsResponse{ID: t.Id, Name: "/" + t.Name}))
 		return err
 	}
-	begun := time.Now()
 	var before container.StatsResponse
 	for ctx := r.Context(); ; {
 		resp, err := s.c.Node.Stats(rpc.OnNode(ctx, t.Node), &shoalv1.StatsRequest{Tasks: []string{t.Id}})
@@ -36,7 +35,7 @@ func (s *Server) containerStats(w http.ResponseWriter, r *http.Request) error {
 		}
 		now := container.StatsResponse{ID: t.Id, Name: "/" + t.Name}
 		if len(resp.Tasks) > 0 {
-			now = usage(resp.Tasks[0], time.Since(begun))
+			now = usage(resp.Tasks[0])
 		}
 		now.PreRead, now.PreCPUStats = before.Read, before.CPUStats
 		before = now
@@ -59,7 +58,7 @@ func (s *Server) containerStats(w http.ResponseWriter, r *http.Request) error {
 
 // usage has what a node counts of a task in Docker's fields. Clients show the processor time
 // that a container took as its part of what all processors gave in the same time.
-func usage(t *shoalv1.StatsResponse_Task, since time.Duration) container.StatsResponse {
+func usage(t *shoalv1.StatsResponse_Task) container.StatsResponse {
 	out := container.StatsResponse{ID: t.Id, Name: "/" + t.Name, OSType: "linux", Read: time.Now(),
 		PidsStats: container.PidsStats{Current: t.GetPids(), Limit: t.PidsLimit},
 		Networks:  map[string]container.NetworkStats{"eth0": {RxBytes: t.RxBytes, RxPackets: t.RxPackets, TxBytes: t.TxBytes, TxPackets: t.TxPackets, RxDropped: t.Dropped}},
@@ -72,9 +71,6 @@ func usage(t *shoalv1.StatsResponse_Task, since time.Duration) container.StatsRe
 		out.MemoryStats.Limit = t.NodeMemory
 	}
 	out.CPUStats = container.CPUStats{OnlineCPUs: max(t.NodeCpus, 1), SystemUsage: t.GetNodeCpuNs()}
-	if t.GetNodeCpuNs() == 0 { // a node of an older version
-		out.CPUStats.SystemUsage = uint64(since.Nanoseconds()) * uint64(out.CPUStats.OnlineCPUs)
-	}
 	out.CPUStats.ThrottlingData = container.ThrottlingData{
 		Periods: t.GetCpuPeriods(), ThrottledPeriods: t.GetThrottledPeriods(), ThrottledTime: t.GetThrottledNs(),
 	}

@@ -45,7 +45,7 @@ func (s *Server) swarmInspect(w http.ResponseWriter, r *http.Request) error {
 // cluster is what all clients of managers may know of a cluster.
 func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.ClusterInfo, error) {
 	out := swarm.ClusterInfo{ID: m.GetCluster(), Spec: defaultSpec()}
-	if err := s.withSettings(ctx, m, &out); err != nil {
+	if err := s.withSettings(ctx, &out); err != nil {
 		return out, err
 	}
 	ca, err := s.c.Control.ShowCA(ctx, &shoalv1.ShowCARequest{})
@@ -58,21 +58,7 @@ func (s *Server) cluster(ctx context.Context, m *shoalv1.InfoResponse) (swarm.Cl
 	if out.UpdatedAt.IsZero() {
 		out.UpdatedAt = out.CreatedAt
 	}
-	out.Spec.EncryptionConfig.AutoLockManagers, err = s.autolock(ctx)
-	return out, err
-}
-
-// autolock reports whether the managers are locked. Only older ones are asked for the key, which needs an admin.
-func (s *Server) autolock(ctx context.Context) (bool, error) {
-	shown, err := s.c.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
-	if err == nil && shown.Autolock != nil {
-		return *shown.Autolock, nil
-	}
-	key, err := s.c.Control.UnlockKey(ctx, &shoalv1.UnlockKeyRequest{})
-	if err != nil {
-		return false, err
-	}
-	return key.Key != "", nil
+	return out, nil
 }
 
 // tlsInfo is a root certificate as Docker's API has it.

@@ -34,10 +34,7 @@ func defaultSpec() swarm.Spec {
 }
 
 // withSettings adds what was given at init, and what has been changed since.
-func (s *Server) withSettings(ctx context.Context, m *shoalv1.InfoResponse, out *swarm.ClusterInfo) error {
-	if level := m.GetClusterLevel(); level > 0 && level < spec.LevelContainers {
-		return nil
-	}
+func (s *Server) withSettings(ctx context.Context, out *swarm.ClusterInfo) error {
 	resp, err := s.c.Control.ShowCluster(ctx, &shoalv1.ShowClusterRequest{})
 	if err != nil {
 		return err
@@ -46,6 +43,7 @@ func (s *Server) withSettings(ctx context.Context, m *shoalv1.InfoResponse, out 
 	_ = json.Unmarshal([]byte(set.GetDocker()), &out.Spec) // it is empty until a client has posted settings
 	out.Spec.Orchestration.TaskHistoryRetentionLimit = new(set.GetTaskHistory())
 	out.Spec.Raft.SnapshotInterval = cmp.Or(set.GetSnapshotEntries(), out.Spec.Raft.SnapshotInterval)
+	out.Spec.EncryptionConfig.AutoLockManagers = resp.GetAutolock()
 	out.Version.Index = set.GetVersion()
 	out.SubnetSize, out.DataPathPort = uint32(c.GetSubnetSize()), uint32(c.GetDataPathPort())
 	if set.GetUpdatedMs() > 0 {
@@ -170,12 +168,7 @@ func (s *Server) swarmUpdate(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	want := mergedSpec(was.Spec, in.Spec)
-	if was.Version.Index > 0 { // the managers can keep settings
-		err = s.storeSpec(ctx, want, version)
-	} else if !reflect.DeepEqual(want, was.Spec) {
-		err = status(http.StatusNotImplemented, "changing the settings of a swarm is not supported before all managers "+
-			"have feature level %d: upgrade Shoal there", spec.LevelContainers)
-	}
+	err = s.storeSpec(ctx, want, version)
 	if err == nil {
 		err = s.rotate(r, want.CAConfig.ForceRotate != was.Spec.CAConfig.ForceRotate)
 	}
