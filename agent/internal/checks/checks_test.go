@@ -115,6 +115,7 @@ func TestDoctorOnServices(t *testing.T) {
 		return &shoalv1.Task{Service: service, Desired: spec.DesiredRunning, Attempt: attempt, CreatedMs: created, Status: &shoalv1.TaskStatus{State: state.String(), Message: message}, Spec: &shoalv1.TaskSpec{}}
 	}
 	pull := task("noimage", spec.TaskFailed, "image x:1 is not in registry r", 0, 1)
+	pull.Status.Cause = &shoalv1.Cause{Code: cause.NoImage}
 	pull.Spec.Container = &shoalv1.Container{Image: "x:1"}
 	exit := task("crash", spec.TaskFailed, "exit status 3", 0, 1)
 	exit.Status.ExitCode = 3

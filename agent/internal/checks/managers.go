@@ -53,7 +53,7 @@ func managerFindings(here bool, replies []nodeReply, silent []spec.Peer, noLeade
 	switch {
 	case noLeader != nil && len(rejected) > 0 && up+len(rejected) >= need:
 		out = append(out, doctor.Error(fmt.Sprintf("no leader accepts this node, because it and %s reject each other's certificates", rejected),
-			rejectedHint))
+			rejectedHint).Because(cause.Other, cause.Nodes, rejected.names()))
 	case noLeader != nil && up < need && len(down) > 0:
 		out = append(out, doctor.Error(fmt.Sprintf("no quorum, so %s; %d of %d managers down: %s", nothing, len(down), all, down),
 			down.unlessStopped("; if these machines are lost for good, run 'shoal init --force-new-cluster' on a manager that is left")).

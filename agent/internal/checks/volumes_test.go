@@ -3,7 +3,9 @@ package checks
 import (
 	"testing"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/internal/node/doctortest"
 	"github.com/shoalnet/shoal/spec"
@@ -18,6 +20,7 @@ func TestVolumesLeavesOutWhatServicesHas(t *testing.T) {
 	status := &shoalv1.TaskStatus{
 		State:   spec.TaskPending.String(),
 		Message: spec.WaitsForData + ": n2 is drained" + spec.BeforeChoices + "activate n2",
+		Cause:   api.Cause(cause.New(cause.WaitsForData, cause.Detail, "n2 is drained", cause.Choices, "activate n2")),
 	}
 	cluster := &doctor.Cluster{
 		HasAll:   true,

@@ -2,6 +2,7 @@ package access
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -10,7 +11,6 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -43,7 +43,7 @@ func hide(m protoreflect.Message, see See, own func(proto.Message) bool) {
 		case f.IsMap() && f.MapKey().Kind() == protoreflect.StringKind && f.MapValue().Kind() == protoreflect.StringKind:
 			hideRouteOptions(v.Map())
 		case f.Kind() == protoreflect.StringKind && !f.IsList():
-			m.Set(f, protoreflect.ValueOfString(oldtext.WithoutOutput(v.String())))
+			m.Set(f, protoreflect.ValueOfString(withoutOutput(v.String())))
 		default:
 			eachMessage(f, v, func(inner protoreflect.Message) { hide(inner, see, own) })
 		}
@@ -91,10 +91,14 @@ func hideByCause(m proto.Message) {
 	}
 }
 
-// public returns the public part of a cause, and a message that quotes no more than that.
+// public returns the public part of a cause, and a message that quotes no more than that. A message without a cause
+// can hold anything, so all of it is withheld.
 func public(message string, wire *shoalv1.Cause) (string, *shoalv1.Cause) {
-	known := api.ToCause(wire)
-	whole, part := oldtext.Task(known, message), oldtext.Public(known, message)
+	whole := api.ToCause(wire)
+	if whole.Code == "" {
+		whole = cause.New(cause.Other, cause.Detail, message)
+	}
+	part := cause.Public(whole)
 	if part == whole {
 		return message, wire
 	}
@@ -107,10 +111,22 @@ func public(message string, wire *shoalv1.Cause) (string, *shoalv1.Cause) {
 	return cause.Text(part), wire // a node with other words has made the message
 }
 
-// hideQuoted removes the output of health checks from texts of older versions, which come without their cause.
+// checkOutput matches what cause.Outcome says of a health check.
+var checkOutput = regexp.MustCompile(`(?s)(exit status \d+): .*`)
+
+// withoutOutput cuts a text off before the output of a health check. It guards the texts that quote a task's message
+// without its cause.
+func withoutOutput(text string) string {
+	if !strings.Contains(text, "exit status ") {
+		return text
+	}
+	return checkOutput.ReplaceAllString(text, "$1")
+}
+
+// hideQuoted removes the output of health checks from texts.
 func hideQuoted(texts map[string]string) {
 	for key, text := range texts {
-		texts[key] = oldtext.WithoutOutput(text)
+		texts[key] = withoutOutput(text)
 	}
 }
 

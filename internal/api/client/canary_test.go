@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -30,7 +31,7 @@ func TestCanaryTracker(t *testing.T) {
 		{"a node is behind", func(s *shoalv1.Service) { s.Behind = []string{"n2"} }, false, ""},
 		{"to be judged", func(s *shoalv1.Service) { s.Canary.AutoMs = 5000 }, false, ""},
 		{"a node has no weights", func(s *shoalv1.Service) {
-			s.Faults = []*shoalv1.NodeFault{{Node: "n2", Message: spec.NeedsScheduler + " ip_vs_wrr"}}
+			s.Faults = []*shoalv1.NodeFault{{Node: "n2", Message: spec.NeedsScheduler + " ip_vs_wrr", Cause: &shoalv1.Cause{Code: cause.NoScheduler}}}
 		}, false, "node n2"},
 		{"failed", func(s *shoalv1.Service) {
 			s.Canary.New, s.Canary.Message = &shoalv1.CanaryCounts{Failures: 1}, "exit status 3"

@@ -59,8 +59,7 @@ func Headline(c spec.Cause) string {
 
 // Outcome says how a program or a health check ended.
 //
-// Keep these words. Older managers find the output by them to hide it from viewers, and so does
-// oldtext.WithoutOutput in texts that quote a task's message.
+// Keep these words. Package access finds the output by them in texts without a cause, to hide it from viewers.
 func Outcome(c spec.Cause) string {
 	if code := c.Arg(ExitCode); code != "" {
 		return join("exit status "+code, ": ", c.Arg(Output))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -174,10 +175,14 @@ func TestMessage(t *testing.T) {
 		{spec.Idle, nil, spec.Idle},
 		{spec.Idle, &Finding{Kind: Loopback, Message: "cause", Hint: "hint"}, "cause: hint"},
 		{spec.Idle, &Finding{Kind: Loopback, Message: "cause", Hint: "hint", Early: true}, "so far cause"},
-		{spec.Idle, &Finding{Kind: NoPort, Message: "listens " + noPort, Early: true}, spec.Idle},
+		{spec.Idle, &Finding{Kind: NoPort, Message: "listens " + noPort, Early: true, NoSocket: true}, spec.Idle},
 		{"paused", &Finding{Kind: Family, Message: "cause", Hint: "hint"}, "cause: hint; paused"},
 	} {
-		if got := Message(&shoalv1.Task{Status: &shoalv1.TaskStatus{Message: c.status}, Finding: c.f}); got != c.want {
+		status := &shoalv1.TaskStatus{Message: c.status}
+		if c.status == spec.Idle {
+			status.Cause = &shoalv1.Cause{Code: cause.Idle}
+		}
+		if got := Message(&shoalv1.Task{Status: status, Finding: c.f}); got != c.want {
 			t.Errorf("%q and %v: %q, want %q", c.status, c.f, got, c.want)
 		}
 	}

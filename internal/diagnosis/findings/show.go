@@ -8,7 +8,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -52,7 +51,7 @@ func Line(f *Finding) string {
 // program takes connections, so the finding replaces "listens on no port".
 func Message(t *shoalv1.Task) string {
 	message, f := t.GetStatus().GetMessage(), t.GetFinding()
-	if f == nil || f.Early && f.Kind == NoPort && (f.NoSocket || oldtext.NoSocket(f.Message)) {
+	if f == nil || f.Early && f.NoSocket {
 		return message
 	}
 	if c := causeof.Task(t); c.Code == cause.Idle {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 )
 
 // A trace to a floating address goes to its holder, and one from a service with an egress names the address.
@@ -27,7 +28,7 @@ func TestFloating(t *testing.T) {
 			case node == "n2" && strings.HasSuffix(req.Dst, "100"):
 				return &shoalv1.TraceResponse{End: Refused, Reason: "closed at " + req.Dst}, nil
 			case req.Task == "t2" || req.Task == "t1" && version(req.Dst) == "IPv6":
-				return &shoalv1.TraceResponse{End: Refused, Reason: NoEgress, Dst: req.Dst}, nil
+				return &shoalv1.TraceResponse{End: Refused, Reason: NoEgress, Cause: &shoalv1.Cause{Code: cause.NoEgress}, Dst: req.Dst}, nil
 			case req.Task == "t1":
 				return &shoalv1.TraceResponse{End: Left, Src: "192.0.2.101", Dst: req.Dst}, nil
 			}

@@ -9,7 +9,6 @@ import (
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/spec"
@@ -35,7 +34,7 @@ func (c Cluster) explain(p *Path, node string, req *shoalv1.TraceRequest, resp *
 	}
 	for _, s := range c.Services {
 		vip := slices.ContainsFunc(s.Vips, func(v *shoalv1.VIPs) bool { return slices.Contains(v.Addrs, resp.Dst) })
-		if vip && resp.Choices == 0 && (last.InNetwork || oldtext.InNetwork(last.Where)) {
+		if vip && resp.Choices == 0 && last.InNetwork {
 			c.noReplica(p, s, node)
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -41,7 +42,7 @@ func routed() Cluster {
 			case node != "n2" || req.GetSrc() == "198.51.100.66" && req.GetDstPort() == spec.HTTPSPort:
 				return &shoalv1.TraceResponse{End: Dropped, Reason: "closed"}, nil
 			case req.GetReplica() == "t2":
-				return &shoalv1.TraceResponse{End: Refused, Reason: Unused}, nil
+				return &shoalv1.TraceResponse{End: Refused, Reason: Unused, Cause: &shoalv1.Cause{Code: cause.UnusedReplica}}, nil
 			}
 			return &shoalv1.TraceResponse{End: Delivered, Task: req.GetReplica(), Src: req.GetSrc()}, nil
 		},

@@ -17,7 +17,6 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -599,7 +598,7 @@ func (c Cluster) follow(ctx context.Context, on string, req *shoalv1.TraceReques
 			return p, nil
 		}
 		for _, s := range resp.Steps {
-			p.Steps = append(p.Steps, Step{node, s.Where, s.At, s.Text, s.Rule, cmp.Or(s.Kind, oldtext.StepKind(s.Text))})
+			p.Steps = append(p.Steps, Step{node, s.Where, s.At, s.Text, s.Rule, s.Kind})
 		}
 		for _, d := range resp.Doubts {
 			p.Doubts = append(p.Doubts, node+": "+d)

@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/ui/problems"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -15,11 +17,17 @@ func node(name string) *shoalv1.NodeInfo {
 	return &shoalv1.NodeInfo{Id: name, Name: name, Role: spec.RoleWorker, Status: spec.NodeReady, Availability: spec.AvailabilityActive}
 }
 
+// explain gives a task a cause, and its message.
+func explain(t *shoalv1.Task, why spec.Cause) {
+	t.Status.Cause, t.Status.Message = api.Cause(why), cause.Text(why)
+}
+
 // TestUnplaced checks that the page has the words of doctor, also for a replica that had crashed before.
 func TestUnplaced(t *testing.T) {
 	lost, waits := task("a", "db", 1, "n3", spec.TaskLost), task("b", "db", 1, "", spec.TaskPending)
-	lost.Status.Message = "node node3 is down"
-	waits.Status.Message, waits.Attempt, waits.NotBeforeMs = "no node fits: node3 is down; you can start node3", 2, waits.Status.AtMs+1
+	explain(lost, cause.New(cause.NodeDown, cause.Node, "node3"))
+	explain(waits, cause.New(cause.NoNode, cause.Detail, "no node fits: node3 is down", cause.Choices, "start node3"))
+	waits.Attempt, waits.NotBeforeMs = 2, waits.Status.AtMs+1
 	db, tasks := service("db", 1, 0), []*shoalv1.Task{lost, waits}
 	if p := problems.OfService(db, tasks, nil, time.Now()); p == nil || p.Text != "0 of 1 running. No node fits: node3 is down." || p.Hint != "start node3" {
 		t.Errorf("the page has %+v", p)

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -20,7 +21,7 @@ func TestVolumesOnThePage(t *testing.T) {
 		f.nodes = []*shoalv1.NodeInfo{node("n1"), node("n2")}
 		f.services = []*shoalv1.Service{service("db", 1, 0)}
 		f.tasks = []*shoalv1.Task{task("t1", "db", 1, "", spec.TaskPending)}
-		f.tasks[0].Status.Message = spec.WaitsForData + ": volume pg is on n2, which is down" + spec.BeforeChoices + "bring n2 back"
+		explain(f.tasks[0], cause.New(cause.WaitsForData, cause.Detail, "volume pg is on n2, which is down", cause.Choices, "bring n2 back"))
 		f.volumes.Tracked = true
 		f.volumes.Drained = []*shoalv1.ListVolumesResponse_Drained{{Task: "t1", Outcome: spec.DrainMoves, Message: "replica db.1 moves to n2 with volume pg"}}
 	})

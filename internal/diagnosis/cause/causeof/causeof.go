@@ -1,4 +1,4 @@
-// Package causeof returns the causes in the API's messages and errors, whichever version has sent them.
+// Package causeof returns the causes in the API's messages and errors.
 package causeof
 
 import (
@@ -9,51 +9,47 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // Task returns the cause of a task's message.
 func Task(t *shoalv1.Task) spec.Cause {
-	return oldtext.Task(api.ToCause(t.GetStatus().GetCause()), t.GetStatus().GetMessage())
+	return api.ToCause(t.GetStatus().GetCause())
 }
 
 // Program returns why a task's program last failed to start, or was ended by the machine.
 func Program(t *shoalv1.LocalTask) spec.Cause {
-	return oldtext.Task(api.ToCause(t.GetCause()), t.GetError())
+	return api.ToCause(t.GetCause())
 }
 
 // Event returns the cause of the message of a task's event.
 func Event(e *shoalv1.Event) spec.Cause {
-	return oldtext.Task(api.ToCause(e.GetCause()), e.GetAttributes()["message"])
+	return api.ToCause(e.GetCause())
 }
 
 // Check returns the cause of a warning or an error of doctor.
 func Check(c *shoalv1.DoctorResponse_Check) spec.Cause {
-	if c.GetCause() != nil {
-		return api.ToCause(c.GetCause())
-	}
-	return oldtext.Check(c.GetName(), c.GetMessage(), c.GetHint())
+	return api.ToCause(c.GetCause())
 }
 
 // Trace returns why a node refuses or drops a packet.
 func Trace(r *shoalv1.TraceResponse) spec.Cause {
-	return either(r.GetCause(), oldtext.Reason, r.GetReason())
+	return api.ToCause(r.GetCause())
 }
 
 // Fault returns why a node can't do all that a service or task needs.
 func Fault(f *shoalv1.NodeFault) spec.Cause {
-	return either(f.GetCause(), oldtext.Fault, f.GetMessage())
+	return api.ToCause(f.GetCause())
 }
 
 // Copy returns why a copy of files failed.
 func Copy(r *shoalv1.CopyResponse) spec.Cause {
-	return either(r.GetCause(), oldtext.Copy, r.GetFailed())
+	return api.ToCause(r.GetCause())
 }
 
 // Pull returns the cause of a pull's progress.
 func Pull(r *shoalv1.ImagePullResponse) spec.Cause {
-	return either(r.GetCause(), oldtext.Pull, r.GetProgress())
+	return api.ToCause(r.GetCause())
 }
 
 // Error returns the cause of a call's error. It returns the zero cause for nil.
@@ -68,12 +64,5 @@ func Error(err error) spec.Cause {
 			return api.ToCause(c)
 		}
 	}
-	return oldtext.Error(called.Message())
-}
-
-func either(sent *shoalv1.Cause, read func(string) spec.Cause, text string) spec.Cause {
-	if sent != nil {
-		return api.ToCause(sent)
-	}
-	return read(text)
+	return spec.Cause{}
 }

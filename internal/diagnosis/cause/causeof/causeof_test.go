@@ -16,12 +16,12 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// TestError checks that the cause of an error reaches the caller, and counts more than its words.
+// TestError checks that the cause of an error reaches the caller, and that words give none.
 func TestError(t *testing.T) {
 	port, words := cause.AtPort(cause.PortPublished, 80, "tcp"), errors.New("try again in a moment")
 	for sent, want := range map[error]spec.Cause{
 		fmt.Errorf("task a: %w", cause.Wrap(port, words)): port,
-		words: cause.New(cause.TryAgain), // as an older node sends it
+		words: {},
 	} {
 		server := httptest.NewServer(connect.NewUnaryHandler("/a/b",
 			func(context.Context, *connect.Request[shoalv1.Cause]) (*connect.Response[shoalv1.Cause], error) {

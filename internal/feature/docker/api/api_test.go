@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/feature/docker"
+	"github.com/shoalnet/shoal/internal/node/apierr"
 )
 
 // ask sends a request to a server whose agent does not answer.
@@ -107,7 +108,7 @@ func TestStatusOfErrors(t *testing.T) {
 	}{
 		{taken(connect.NewError(connect.CodeAlreadyExists, errors.New("x")), "service", "web"), 409, "name conflicts with an existing object: service web already exists"},
 		{taken(errors.New("x"), "service", "web"), 500, "x"},
-		{already(connect.NewError(connect.CodeFailedPrecondition, errors.New("this node is already in cluster c"))), 503, "This node is already part of a swarm"},
+		{already(apierr.InCluster("c")), 503, "This node is already part of a swarm"},
 	} {
 		if code, text := statusOf(c.err); code != c.code || !strings.Contains(text, c.says) {
 			t.Errorf("%d %s, want %d %s", code, text, c.code, c.says)

@@ -1,10 +1,7 @@
 package problems
 
 import (
-	"cmp"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 )
@@ -36,8 +33,8 @@ func OfTasks(nodes []*shoalv1.NodeInfo) []Problem {
 	for _, n := range nodes {
 		for _, f := range n.Findings {
 			// Doctor has what a node can't set up.
-			if name := cmp.Or(f.Task, oldtext.SubjectTask(f.Subject)); name != "" && f.Kind != findings.Setup {
-				p := findingProblem(f.Subject, name+" on "+n.Name, f)
+			if f.Task != "" && f.Kind != findings.Setup {
+				p := findingProblem(f.Subject, f.Task+" on "+n.Name, f)
 				p.Nodes = []string{n.Name}
 				out = append(out, *p)
 			}

@@ -10,8 +10,8 @@ import (
 func TestNetworkFault(t *testing.T) {
 	nodes := []*shoalv1.NodeInfo{{Name: "a", Unreached: []string{"b"}}, {Name: "b", Unreached: []string{"a"}}, {Name: "c"}, {Name: "d"}}
 	broken := BrokenPaths(nodes, []Finding{
-		Found("c", &check{Name: "mtu", Status: LevelError, Message: "the network between c and d drops packets longer than 1300 bytes"}),
-		Found("b", &check{Name: "encryption", Status: LevelError, Message: "no answer by WireGuard from c, so traffic is lost"}),
+		shortPaths("c", "d"),
+		tunnel("b", "c"),
 	})
 	for _, c := range []struct {
 		x, y                 string

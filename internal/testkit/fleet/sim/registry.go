@@ -12,6 +12,7 @@ import (
 
 	"github.com/distribution/reference"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/testkit/imagefile"
 )
 
@@ -65,7 +66,7 @@ func readArchive(r io.Reader) (name string, _ imagefile.Image, _ error) {
 			files[h.Name], err = io.ReadAll(archive)
 		}
 		if err != nil {
-			return "", imagefile.Image{}, fmt.Errorf("not an archive of 'docker save': %w", err)
+			return "", imagefile.Image{}, cause.Errorf(cause.BadArchive, "not an archive of 'docker save': %w", err)
 		}
 	}
 	var m []struct {
