@@ -6,9 +6,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/state"
+	"github.com/shoalnet/shoal/ipam"
 )
 
 // Headers of answers.
@@ -35,6 +37,9 @@ func Error(err error) error {
 		if errors.Is(err, k.kind) {
 			code = k.code
 		}
+	}
+	if _, overlaps := errors.AsType[*ipam.OverlapError](err); overlaps {
+		err = cause.Wrap(cause.New(cause.SubnetTaken), err)
 	}
 	return rpcerr.New(code, err)
 }

@@ -39,11 +39,6 @@ var AcceptedOfObjects = []Known{
 		Why:     "Docker resets omitted settings to zero, which few clients mean",
 		pattern: match(`^swarm\.\w+\.(DefaultAddrPool\.|Spec\.)[^|]*\|(|zero)\|.`),
 	},
-	{
-		What:    "a subnet that overlaps has the status 400, not 403, and a service with a missing secret has 404, not 400",
-		Why:     "Shoal's earlier versions answer so",
-		pattern: match(`^POST /networks/create .*"Subnet".*\.status\|403\|400$|^POST /services/create .*"SecretID".*\.status\|400\|404$`),
-	},
 }
 
 // acceptedExactly has differences of [Accepted] in the form that noteExactly gives them.

@@ -86,6 +86,7 @@ const (
 	InUse         = "in-use"         // a task has the image or volume
 	PortPublished = "port-published" // Port, Protocol
 	PortReserved  = "port-reserved"  // Port, Protocol: Shoal or its routes need it
+	SubnetTaken   = "subnet-taken"   // a subnet overlaps another network, a route or a reserved address
 	PortHeld      = "port-held"      // Port, Protocol, Address: another program has it
 	NoScheduler   = "no-scheduler"
 	BadArchive    = "bad-archive"

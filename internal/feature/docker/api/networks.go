@@ -18,6 +18,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/printable"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/internal/feature/docker/internal/containers"
 	"github.com/shoalnet/shoal/spec"
@@ -306,6 +308,9 @@ func (s *Server) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		return status(http.StatusForbidden, "operation is not permitted on predefined %s network", req.GetName())
 	}
 	n, err := s.createNetwork(r.Context(), in, req)
+	if causeof.Error(err).Code == cause.SubnetTaken {
+		return status(http.StatusForbidden, "%s", client.Message(err))
+	}
 	if err != nil {
 		if code, _ := statusOf(err); code == http.StatusConflict {
 			return status(code, "network with name %s already exists", in.Name)

@@ -38,7 +38,7 @@ func TestNetworkCreate(t *testing.T) {
 		{"app1", options{Driver: "overlay"}, 409, "network with name app1 already exists"},
 		{"", options{}, 400, "network name cannot be blank"},
 		{"x", options{Options: map[string]string{"mtu": "big"}}, 400, "want a number of bytes"},
-		{"x", options{Driver: "overlay", IPAM: &ipam}, 400, "overlaps"},
+		{"x", options{Driver: "overlay", IPAM: &ipam}, 403, "overlaps"},
 		{"x", options{Driver: "weave"}, 501, "network driver weave is not supported"},
 		{"x", options{Driver: "overlay", Ingress: true}, 501, "ingress networks are not supported"},
 		{"x", options{ConfigFrom: "app1"}, 400, "--config-from is for the drivers macvlan and ipvlan"},

@@ -191,7 +191,7 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 	docker.SetFollowsTag(&sp, follows)
 	v, err := s.c.CreateServiceBy(ctx, &shoalv1.CreateServiceRequest{Spec: api.ServiceSpec(sp), Earlier: listed(ctx, spec.StackOf(sp.Labels))})
 	if err != nil {
-		return serviceTaken(ctx, s.c, err, sp.Name)
+		return serviceTaken(ctx, s.c, badReference(err), sp.Name)
 	}
 	warnings = slices.Concat(warnings, v.GetWarnings())
 	return answer(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: v.Id, Warnings: printable.Lines(warnings)})
@@ -201,6 +201,14 @@ func (s *Server) serviceCreate(w http.ResponseWriter, r *http.Request) error {
 func badSpec(err error) error {
 	if code, text := statusOf(err); code == http.StatusInternalServerError {
 		return status(http.StatusBadRequest, "%s", text)
+	}
+	return err
+}
+
+// badReference gives the refusal of a spec that names a missing secret or config Docker's status 400.
+func badReference(err error) error {
+	if isStatus(err, http.StatusNotFound) {
+		return status(http.StatusBadRequest, "%s", client.Message(err))
 	}
 	return err
 }
@@ -232,6 +240,10 @@ func (s *Server) serviceUpdate(w http.ResponseWriter, r *http.Request) error {
 		return status(http.StatusBadRequest, "unrecognized rollback option %s", back)
 	}
 	updated, err := s.c.UpdateService(ctx, req)
+	if isStatus(err, http.StatusNotFound) {
+		_, gone := s.service(ctx, v.Id)
+		return cmp.Or(gone, badReference(err))
+	}
 	if err != nil {
 		return err
 	}

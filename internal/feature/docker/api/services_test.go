@@ -61,6 +61,11 @@ func TestServiceCreate(t *testing.T) {
 	n.fails(404, "service "+id+" not found", errOf(n.ServiceRemove(ctx, id, moby.ServiceRemoveOptions{})))
 }
 
+func withMissingSecret(s *swarm.ServiceSpec) {
+	file := &swarm.SecretReferenceFileTarget{Name: "a"}
+	s.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretID: "nosuch", SecretName: "nosuch", File: file}}
+}
+
 func TestServiceRefusals(t *testing.T) {
 	n, ctx := newManager(t), t.Context()
 	n.create(replicated("taken", 0))
@@ -83,6 +88,11 @@ func TestServiceRefusals(t *testing.T) {
 		{func(s service) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "nosuch"}}
 		}, 404, "network nosuch not found"},
+		{withMissingSecret, 400, "no such secret"},
+		{func(s service) {
+			file := &swarm.ConfigReferenceFileTarget{Name: "a"}
+			s.TaskTemplate.ContainerSpec.Configs = []*swarm.ConfigReference{{ConfigID: "nosuch", ConfigName: "nosuch", File: file}}
+		}, 400, "no such config"},
 		{func(s service) { s.TaskTemplate.ContainerSpec.Isolation = "hyperv" }, 501, "isolation hyperv is not supported"},
 		{func(s service) {
 			s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeCluster, Target: "/x"}}
@@ -92,6 +102,11 @@ func TestServiceRefusals(t *testing.T) {
 		c.change(&s)
 		n.fails(c.code, c.text, errOf(n.ServiceCreate(ctx, moby.ServiceCreateOptions{Spec: s})))
 	}
+	taken, err := n.ServiceInspect(ctx, "taken", moby.ServiceInspectOptions{})
+	must(t, err)
+	update := moby.ServiceUpdateOptions{Version: taken.Service.Version, Spec: taken.Service.Spec}
+	withMissingSecret(&update.Spec)
+	n.fails(400, "no such secret", errOf(n.ServiceUpdate(ctx, "taken", update)))
 	if all, err := n.ServiceList(ctx, moby.ServiceListOptions{}); err != nil || len(all.Items) != 1 {
 		t.Errorf("services after the refusals: %v, %v", all.Items, err)
 	}
