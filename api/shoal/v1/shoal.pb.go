@@ -4797,8 +4797,8 @@ type Service struct {
 	Revision        uint64                 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`                            // of what its tasks run, told by the leader: compare Task.revision
 	UpdatedMs       int64                  `protobuf:"varint,18,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`         // when its spec last changed; 0: never, or not known
 	MoreIngress     []string               `protobuf:"bytes,90,rep,name=more_ingress,json=moreIngress,proto3" json:"more_ingress,omitempty"`    // IDs of networks for the clients of an IP version that ingress lacks
-	Names           *NameScope             `protobuf:"bytes,91,opt,name=names,proto3" json:"names,omitempty"`                                   // absent below feature level 16
-	Stable          bool                   `protobuf:"varint,100,opt,name=stable,proto3" json:"stable,omitempty"`                               // its slots keep their addresses, by the spec or by default
+	Names           *NameScope             `protobuf:"bytes,91,opt,name=names,proto3" json:"names,omitempty"`
+	Stable          bool                   `protobuf:"varint,100,opt,name=stable,proto3" json:"stable,omitempty"` // its slots keep their addresses, by the spec or by default
 	SlotAddrs       []*SlotAddrs           `protobuf:"bytes,101,rep,name=slot_addrs,json=slotAddrs,proto3" json:"slot_addrs,omitempty"`
 	StableByDefault bool                   `protobuf:"varint,102,opt,name=stable_by_default,json=stableByDefault,proto3" json:"stable_by_default,omitempty"`
 	Misfits         []string               `protobuf:"bytes,160,rep,name=misfits,proto3" json:"misfits,omitempty"` // why its ports or chosen addresses don't fit the nodes' addresses; only in lists
@@ -5146,7 +5146,7 @@ func (x *NameScope) GetKept() []string {
 }
 
 // Cause says why something happened. Programs decide by it, because messages can change. It is also a detail of some
-// errors. docs/reference/api.md lists the codes. Older versions send none.
+// errors. docs/reference/api.md lists the codes.
 type Cause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
@@ -6711,7 +6711,7 @@ type ShowClusterResponse struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Cluster         *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Settings        *ClusterSettings       `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
-	Autolock        *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"`                                 // absent from older versions
+	Autolock        *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"`
 	UnlikeAutolock  []string               `protobuf:"bytes,4,rep,name=unlike_autolock,json=unlikeAutolock,proto3" json:"unlike_autolock,omitempty"`      // names of managers that are up, and don't run as autolock says yet
 	ManagersDown    []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`            // names
 	Encrypting      string                 `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                  // step while the cluster turns encryption on: accept, send or refuse
@@ -11453,7 +11453,7 @@ type WatchResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Services []*Service             `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	Tasks    []*Task                `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"` // of the services and those asked for, also those that have ended
-	// Each of these is set if it was asked for. Older leaders set none.
+	// Each of these is set if it was asked for.
 	Volumes       *ListVolumesResponse   `protobuf:"bytes,3,opt,name=volumes,proto3" json:"volumes,omitempty"`
 	Addresses     *ListAddressesResponse `protobuf:"bytes,4,opt,name=addresses,proto3" json:"addresses,omitempty"`
 	Nodes         *ListNodesResponse     `protobuf:"bytes,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
@@ -11586,7 +11586,7 @@ type Event struct {
 	Id            string                 `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	Attributes    map[string]string      `protobuf:"bytes,6,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	AtNs          int64                  `protobuf:"varint,7,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"` // at_ms, more exactly; 0 from older versions
+	AtNs          int64                  `protobuf:"varint,7,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"` // at_ms, more exactly
 	Cause         *Cause                 `protobuf:"bytes,8,opt,name=cause,proto3" json:"cause,omitempty"`            // of the attribute message of a task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -18077,7 +18077,7 @@ type ListVolumesResponse struct {
 	Moves         []*VolumeMove                  `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`   // oldest first, with the last ones that have ended
 	Warnings      []*VolumeWarning               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	Drained       []*ListVolumesResponse_Drained `protobuf:"bytes,4,rep,name=drained,proto3" json:"drained,omitempty"`
-	Tracked       bool                           `protobuf:"varint,5,opt,name=tracked,proto3" json:"tracked,omitempty"` // the cluster's feature level lets the managers keep track of volumes
+	Tracked       bool                           `protobuf:"varint,5,opt,name=tracked,proto3" json:"tracked,omitempty"` // the managers keep track of volumes
 	Queued        []*ListVolumesResponse_Queued  `protobuf:"bytes,6,rep,name=queued,proto3" json:"queued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -20743,7 +20743,7 @@ type StatsResponse struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Tasks         []*StatsResponse_Task  `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Drops         []*StatsResponse_Drop  `protobuf:"bytes,3,rep,name=drops,proto3" json:"drops,omitempty"`
-	Machine       *StatsResponse_Machine `protobuf:"bytes,4,opt,name=machine,proto3" json:"machine,omitempty"` // absent with drops, and from older versions
+	Machine       *StatsResponse_Machine `protobuf:"bytes,4,opt,name=machine,proto3" json:"machine,omitempty"` // absent with drops
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -24662,10 +24662,10 @@ func (x *VolumeExportRequest) GetTempDir() string {
 type VolumeExportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`                                  // of a tar archive
-	CanPause      bool                   `protobuf:"varint,2,opt,name=can_pause,json=canPause,proto3" json:"can_pause,omitempty"`         // in the first message. Older nodes never pause the writers
+	CanPause      bool                   `protobuf:"varint,2,opt,name=can_pause,json=canPause,proto3" json:"can_pause,omitempty"`         // in the first message
 	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`                                  // for the user, like how long the writers were paused
 	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                            // why the archive may not be of one moment
-	HasTempDir    bool                   `protobuf:"varint,5,opt,name=has_temp_dir,json=hasTempDir,proto3" json:"has_temp_dir,omitempty"` // in the first message. Older nodes ignore temp_dir
+	HasTempDir    bool                   `protobuf:"varint,5,opt,name=has_temp_dir,json=hasTempDir,proto3" json:"has_temp_dir,omitempty"` // in the first message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -27252,7 +27252,7 @@ type CheckEndpointsRequest_Claim struct {
 	Addrs         []string               `protobuf:"bytes,6,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	Aliases       []string               `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	Tenure        uint64                 `protobuf:"varint,8,opt,name=tenure,proto3" json:"tenure,omitempty"`
-	NotByWorker   bool                   `protobuf:"varint,9,opt,name=not_by_worker,json=notByWorker,proto3" json:"not_by_worker,omitempty"` // see Task; older nodes never set it
+	NotByWorker   bool                   `protobuf:"varint,9,opt,name=not_by_worker,json=notByWorker,proto3" json:"not_by_worker,omitempty"` // see Task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -165,7 +165,7 @@ type ControlClient interface {
 	ProxyChallenges(ctx context.Context, req *shoalv1.ProxyChallengesRequest) (*shoalv1.ProxyChallengesResponse, error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(ctx context.Context, req *shoalv1.CheckChangesRequest) (*shoalv1.CheckChangesResponse, error)
-	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change. It needs feature level 28.
+	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change.
 	NoteDeploy(ctx context.Context, req *shoalv1.NoteDeployRequest) (*shoalv1.NoteDeployResponse, error)
 	// ShowFormerDeploy returns what a rollback of a stack restores. It fails with NotFound if there is nothing.
 	ShowFormerDeploy(ctx context.Context, req *shoalv1.ShowFormerDeployRequest) (*shoalv1.ShowFormerDeployResponse, error)

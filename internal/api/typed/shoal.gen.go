@@ -69,7 +69,7 @@ type ControlClient interface {
 	ProxyChallenges(ctx context.Context, req *connect.Request[shoalv1.ProxyChallengesRequest]) (*connect.Response[shoalv1.ProxyChallengesResponse], error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(ctx context.Context, req *connect.Request[shoalv1.CheckChangesRequest]) (*connect.Response[shoalv1.CheckChangesResponse], error)
-	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change. It needs feature level 28.
+	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change.
 	NoteDeploy(ctx context.Context, req *connect.Request[shoalv1.NoteDeployRequest]) (*connect.Response[shoalv1.NoteDeployResponse], error)
 	// ShowFormerDeploy returns what a rollback of a stack restores. It fails with NotFound if there is nothing.
 	ShowFormerDeploy(ctx context.Context, req *connect.Request[shoalv1.ShowFormerDeployRequest]) (*connect.Response[shoalv1.ShowFormerDeployResponse], error)

@@ -1540,7 +1540,7 @@ type ControlHandler interface {
 	ProxyChallenges(context.Context, *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
-	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change. It needs feature level 28.
+	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change.
 	NoteDeploy(context.Context, *connect.Request[v1.NoteDeployRequest]) (*connect.Response[v1.NoteDeployResponse], error)
 	// ShowFormerDeploy returns what a rollback of a stack restores. It fails with NotFound if there is nothing.
 	ShowFormerDeploy(context.Context, *connect.Request[v1.ShowFormerDeployRequest]) (*connect.Response[v1.ShowFormerDeployResponse], error)
