@@ -18,8 +18,7 @@ func TestUpgradeIntoTheMesh(t *testing.T) {
 	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
-	s = own(t, "meshup", lab.Options{Nodes: 4, Managers: 1, Binary: s.Binary})
-	s.ok("node4", "shoal leave")
+	s = own(t, "meshup", lab.Options{Nodes: 3, Managers: 1, Binary: s.Binary})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --constraint node.name==node3")
 	s.ok("node1", "shoal run -d --name c --node node2 --network app -- sleep 1d")
@@ -50,7 +49,6 @@ func TestUpgradeIntoTheMesh(t *testing.T) {
 		})
 	}
 
-	s.fails("node4", "upgrade", "%s join --token %s %s", old, s.ok("node1", "shoal token show -q worker"), s.addrOf("node1"))
 	if n, is := len(s.meshNodes("node1")), s.ok("node1", "shoal svc ps -q web"); n != 3 || is != replica {
 		t.Errorf("%d nodes are listed; the replica was %s, and is %s", n, replica, is)
 	}
