@@ -17,7 +17,7 @@ suite_quick() {
     echo "test: root may not create namespaces here, as in most containers: use a virtual machine, or another user" >&2
     return 1
   }
-  except=$(unit_packages | grep -E "^\./($(words suite quick except | tr ' ' '|'))(/|\$)")
+  except=$(quick_omits)
   without=$except plain compiling 'the tests' download_for_tests ||
     { echo "test: can't load the tests' packages. If modules are missing, check the network and 'go env GOPROXY'" >&2; return 1; }
   without=$except beside plain quick_units
@@ -49,11 +49,9 @@ quick_samples() {
   done
 }
 
-quick_lab() {
-  local names
-  names=$(named quick)
-  want=$names e2e e2e "$(sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/' <<<"$names")" -test.short -test.parallel 1
-}
+quick_lab() { want=$(named quick) e2e e2e "$(quick_lab_tests)" -test.short -test.parallel 1; }
+quick_lab_tests() { named quick | sed 's#/#$/^#g; s/ /$|^/g; s/.*/^&$/'; } # prints a pattern
+quick_omits() { unit_packages | grep -E "^\./($(words suite quick except | tr ' ' '|'))(/|\$)"; }
 
 quick_scenarios() { # PATTERN; the tests in $want must run
   if PATH=$PATH:/usr/sbin unshare --map-root-user --net --mount ip link add type veth 2>/dev/null; then
@@ -83,14 +81,20 @@ suite_check() {
 # --- The full tier
 
 # "make test-full". It compiles in one way only. End-to-end tests mostly wait, so the other suites run beside them.
-# CI adds the other parts, e2e:own and vm:rest.
+# CI runs full:rest, which leaves out the tests that "make test" and the suite race run.
 suite_full() {
-  passes=$(scripts/changed --tree)
-  beside beside_e2e
-  in_turn build_e2e && suite_e2e shared && finish
+  local without= skip_e2e= skip_scenarios= names
+  case ${1:-} in
+    '') passes=$(scripts/changed --tree);;
+    rest)
+      names=$(cd integration/scenarios/testdata && grep -Lw docker -- *.txtar | sed 's/\.txtar$//' | xargs)
+      skip_e2e=$(quick_lab_tests) skip_scenarios="^TestStacksOfManual\$|^TestScenarios\$/$(matching "$names")"
+      without=$(race_packages; unit_packages | grep -vxF -e "$(quick_omits; packages_with 'needtest\.Programs\(')");;
+    *) echo "test: unknown part full:$1: use rest" >&2; return 1;;
+  esac
+  build_e2e && beside beside_e2e && suite_e2e shared && finish 1
 }
 beside_e2e() {
-  in_turn true # waits for build_e2e, whose packages the others reuse
   beside suite_vm ipvs # a guest is one long job for one core, so it must not come last
   suite_scenarios
   renice -n 5 -p $BASHPID >/dev/null
@@ -103,25 +107,26 @@ beside_e2e() {
 suite_vet() { beside in_turn vet; }
 vet() {
   check gofmt formatted
-  check vet plain nice -n 19 go vet ./...
+  check vet plain roomy nice -n 19 go vet ./...
   check typescript nice -n 19 npm --prefix internal/feature/ui/web run --silent check
 }
 formatted() { ! grep . <(git ls-files -co --exclude-standard '*.go' ':!*.pb.go' | xargs gofmt -l); }
 
 suite_lint() { beside in_turn lint; }
 lint() {
-  check staticcheck plain nice -n 19 go tool staticcheck ./...
-  check golangci-lint plain nice -n 19 scripts/lint
+  check staticcheck plain roomy nice -n 19 go tool staticcheck ./...
+  check golangci-lint plain roomy nice -n 19 scripts/lint
 }
 
-suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat check meaning cross install; }
+suite_compat() { beside in_turn check compat plain nice -n 19 scripts/compat ${1:+${1//,/ }}; }
 
 # in_turn COMMAND... runs one command at a time. Side by side they would compile the same packages.
 in_turn() { { flock 9 && "$@"; } 9>"$work/turn"; }
 
 # --- Tests with agents in the test's process. Go's cache doesn't see the shoal that they start.
 
-suite_scenarios() { plain uncached tests scenarios go_test "$(go list ./integration/... | grep -E '/(scenarios|days)$')" .; }
+simulated='./integration/scenarios ./integration/days'
+suite_scenarios() { plain uncached tests scenarios go_test "$simulated" . -skip "${skip_scenarios:-}"; }
 
 # New days and the known failures. Here the scenarios' agents also have the race detector.
 suite_days() {
@@ -135,40 +140,38 @@ suite_days() {
 
 suite_unit() { plain compile_units && plain units unit -short; }
 
-# The short tests with the race detector, and the labs whose agents have it. It would only slow down packages without
-# goroutines and locks, those that only compute, and the tests that read the manual. They have it in unit-long.
+# The short tests with the race detector, and the labs whose agents have it. It compiles while an earlier suite ends.
 suite_race() {
-  local sequential names
-  sequential=$(unit_packages | while read -r dir; do
-    [[ ! $dir =~ ^\./(internal/state|spec|internal/feature/stack|cmd/shoal)$ ]] && grep -qE '^\s+go |\.Go\(|"sync' "$dir"/*.go || echo "$dir"
-  done)
-  names=$(grep -ohE '^func Test\w+ForRaces' integration/*_test.go | cut -c6-)
-  compile bin/race/shoal make -s bin/race/shoal && build_e2e && without=$sequential compile_units -race || return
-  want=$(xargs <<<"$names") SHOAL_RACE=$SHOAL_BIN/race/shoal beside e2e race "^($(paste -sd'|' <<<"$names"))\$"
-  without=$sequential units race -race -short
+  local without names
+  without=$(unit_packages | grep -vxF -e "$(race_packages)") names=$(race_labs)
+  build_e2e && (renice -n 19 -p $BASHPID >/dev/null; compile bin/race/shoal make -s bin/race/shoal && compile_units -race) || return
+  finish
+  want=$names SHOAL_RACE=$SHOAL_BIN/race/shoal beside e2e race "$(matching "$names")"
+  units race -race -short
   finish 1
 }
+race_labs() { grep -ohE '^func Test\w+ForRaces' integration/*_test.go | cut -c6- | xargs; }
 
-# The tests that build older versions, but for those that also call long.
-suite_upgrade() {
-  local dir names
-  build_e2e || return
-  for dir in internal/state integration; do
-    names=$(tests_calling 'versionstest.Need(t)' "$dir"/*_test.go | paste -sd' ')
-    case $dir in
-      integration) want=$names e2e upgrade "$(matching "$names")" -test.parallel 2;;
-      *) want=$names plain uncached tests upgrade go_test "./$dir" "$(matching "$names")";;
-    esac
-  done
+# The race detector would only slow down packages without goroutines and locks, those that only compute, and the tests
+# that read the manual. They have it in unit-long.
+race_packages() { packages_with '^\s+go |\.Go\(|"sync' | grep -vxE '\./(internal/state|spec|internal/feature/stack|cmd/shoal)'; }
+
+# The tests that run the last release, but for those that also call long. Their labs mostly wait, beside the next suite.
+suite_upgrade() { build_e2e && build_release && beside upgrades; }
+upgrades() {
+  local names
+  names=$(tests_calling 'versionstest.Need(t)' internal/state/*_test.go | xargs)
+  want=$names plain uncached tests upgrade go_test ./internal/state "$(matching "$names")"
+  names=$(tests_calling 'versionstest.Need(t)' integration/*_test.go | xargs)
+  want=$names e2e upgrade "$(matching "$names")" -test.parallel 2
 }
+build_release() { compile 'the last release' scripts/compat build; }
 
 # The last release's own scenarios and days against today's code, and days that span an upgrade.
 suite_behaviour() {
-  local packages names
-  names=$(named behaviour)
-  packages=$(go list ./integration/... | grep -E '/(scenarios|days)$')
   finish # the labs' nodes would be too slow beside a linter
-  want=$names SHOAL_TEST_RELEASES=1 plain uncached tests behaviour go_test "$packages" "$(matching "$names")" -p 1 -timeout 3h
+  want=$(named behaviour) SHOAL_TEST_RELEASES=1 plain uncached \
+    tests behaviour go_test "$simulated" "$(matching "$(named behaviour)")" -p 1 -timeout 3h
 }
 
 # With the slow tests, and with five times as many cases in property tests.
@@ -192,9 +195,7 @@ units() { # LABEL [FLAG...]
   first+=' internal/feature/routes/server agent/internal/runner internal/api/client agent internal/feature/ui'
   local all blind
   # Go's cache doesn't see what a test learns from the go command or from git, so these packages always run.
-  blind=$(unit_packages | while read -r dir; do
-    ! grep -qE '"(go|git)", |x/tools/go/packages"' "$dir"/*.go || echo "$dir"
-  done)
+  blind=$(packages_with '"(go|git)", |x/tools/go/packages"')
   all=$(unit_packages | grep -vxF -e "$blind")
   [ -z "$blind" ] || beside uncached tests "$1" go_test "$blind" . -p 1 "${@:2}"
   first=$(printf './%s\n' $first)
@@ -208,8 +209,10 @@ unit_packages() {
     grep -Evx '\./integration(/scenarios|/days)?' | grep -vxF -e "${without:-}"
 }
 
-compile_units() { compile 'the unit tests' list_units "$@" >/dev/null; }
-list_units() { go list "$@" -test -export $(unit_packages); }
+# packages_with PATTERN prints those whose source matches.
+packages_with() { unit_packages | while read -r dir; do ! grep -qE "$1" "$dir"/*.go || echo "$dir"; done; }
+
+compile_units() { compile 'the unit tests' go list "$@" -test -export $(unit_packages) >/dev/null; }
 
 go_test() { # PACKAGES PATTERN [FLAG...]
   roomy go test -json -vet=off -exec 'env -u GOGC' -timeout 20m -run "$2" "${@:3}" $1
@@ -228,16 +231,17 @@ go_fuzz() { GODEBUG=fuzzseed=$SHOAL_SEED go_test "$1" "$2" -fuzz "$2" -fuzztime 
 # Plants faults in the packages that scripts/mutants lists.
 suite_mutants() { finish; SHOAL_SEED=$seed check mutants scripts/mutants; }
 
-# e2e:shared runs the tests that share one lab, one after the other. e2e:own runs those with labs of their own, three at a time.
+# e2e:shared runs the tests that share one lab, one after the other. e2e:own runs those with labs of their own, three at a time,
+# but for those of the suite race.
 suite_e2e() {
   build_e2e || return
   local part shared parallel
   shared=$(tests_calling 's := shared(t)' integration/*_test.go | paste -sd'|')
   parallel=$(tests_calling 't.Parallel()' integration/*_test.go | paste -sd'|')
   for part in ${1:-shared own}; do case $part in
-    shared) e2e e2e "^($shared)\$" -test.short -test.parallel 1;;
+    shared) e2e e2e "^($shared)\$" -test.short -test.skip "${skip_e2e:-}" -test.parallel 1;;
     own)
-      beside e2e e2e "^($parallel)\$" -test.short -test.parallel 2
+      beside e2e e2e "^($parallel)\$" -test.short -test.skip "$(matching "$(race_labs)")" -test.parallel 2
       e2e e2e . -test.short -test.skip "^($shared|$parallel)\$" -test.parallel 1
       finish 1;;
     *) echo "test: unknown part e2e:$part: use shared or own" >&2; return 1;;
@@ -289,9 +293,7 @@ build_docker() {
     -o "$PWD/bin/clients/docker" github.com/docker/cli/cmd/docker
 }
 
-build_e2e() {
-  [ -e "$work/e2e.test" ] || plain test_binary integration "$work/e2e.test"
-}
+build_e2e() { [ -e "$work/e2e.test" ] || plain test_binary integration "$work/e2e.test"; }
 
 test_binary() { # DIRECTORY FILE
   compile "the tests of $1" go list -test -export "./$1" >/dev/null && # go test doesn't name what it compiles
@@ -313,14 +315,8 @@ tests_calling() {
 
 # vm:ipvs runs a cluster with IPVS, and vm:rest what needs the other modules.
 suite_vm() {
-  local ipvs rest
-  case ${1:-} in
-    '')
-      mapfile -t ipvs < <(lines suite vm:ipvs tests)
-      mapfile -t rest < <(lines suite vm:rest tests; lines suite vm:rest beside)
-      guests vm "${ipvs[@]}" -- "${rest[@]}";;
-    *) guests_of "vm:$1" vm;;
-  esac
+  local part
+  for part in ${1:-$(parts_of vm)}; do guests_of "vm:$part" vm || return; done
 }
 
 suite_advised() { slow guests_of advised advised; }
@@ -328,9 +324,7 @@ suite_advised() { slow guests_of advised advised; }
 suite_vm-long() {
   local part minutes=60
   for part in ${1:-$(parts_of vm-long)}; do
-    # A guest is too slow to build a release.
-    [ "$part" != scenes ] ||
-      slow plain compile 'the last release' go test -count 1 -run '^TestShoal$' ./internal/testkit/versionstest || return
+    [ "$part" != scenes ] || build_release || return # a guest is too slow for that
     slow guests_of "vm-long:$part" vm-long || return
   done
 }
