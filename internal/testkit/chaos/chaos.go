@@ -1,33 +1,3 @@
-// Package chaos is a driver that does to a lab of real nodes what a long life
-// does to a cluster: users' commands in random order, while agents are killed,
-// machines lose their power, cables are cut and strangers change the kernel. It
-// then holds the cluster against what Shoal promises.
-//
-// A run is rounds. In each, commands and faults come in an order that the seed
-// gives; then, with the faults still there, the oracle is asked: traffic and names
-// work, or doctor on some node says that something doesn't (oracle.go). Then all
-// faults are healed, and at this quiet point everything must be as it was ordered
-// (quiet.go): what was acknowledged exists, what was removed or refused does not,
-// every service and task is reached from every node by its name, its VIP, its own
-// address and its published ports, no address is held twice, and every doctor says
-// ok. 'shoal trace' must agree with real connections there (trace.go), also with an
-// obstacle in place (obstacle.go). No agent may spin while faults last (calm.go). At the
-// end everything is removed, and nothing may be left (left.go).
-//
-// Once in a run, all nodes lose their power. Those that boot first must serve without a leader (power.go).
-//
-// During each round, clients at all nodes give concurrent commands, whose history must be
-// linearizable (shared.go).
-//
-// Long runs also have half-dead machines (halfdead.go), and rounds of deploys (deploys.go). In these, commands overlap
-// (episode.go), and an observer that doesn't ask Shoal checks what each has said (sight.go, writers.go). In
-// rounds of data, services write to each kind of mount, and package records judges them (data.go).
-//
-// A lab with the mesh has nodes behind NATs, and further faults (mesh.go). The mesh must repair
-// each of these in time (repair.go), and send no plain packet (capture.go).
-//
-// What is right is known from what commands were answered (model.go), and measured
-// by requests from inside tasks, not by what the agents say of themselves.
 package chaos
 
 import (

@@ -1,11 +1,3 @@
-// Package records is the observer of data, for the generated days and for chaos. Programs of package app write numbered
-// records, read them, and report both. The observer judges three promises by these reports, the disks and the user's words:
-//
-//   - No acknowledged record is missing, in what a program reads or on the disks.
-//   - No two programs write to one file at once.
-//   - No job runs unasked.
-//
-// It asks no manager, and reads no warning. A program that waits, or never starts, breaks no promise.
 package records
 
 import (

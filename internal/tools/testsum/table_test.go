@@ -102,26 +102,18 @@ func TestTableIsWhole(t *testing.T) {
 	}
 }
 
-// markdown returns the manual's row of a suite. Its parts without a description are only named.
+// markdown returns the manual's row of a suite.
 func (s suite) markdown(all []suite) string {
-	var parts []string
 	sum := 0
 	for _, p := range all {
-		part, ok := strings.CutPrefix(p.name, s.name+":")
-		if !ok || p.tier == "-" {
+		if !strings.HasPrefix(p.name, s.name+":") || p.tier == "-" {
 			continue
 		}
 		minutes, _ := strconv.Atoi(p.minutes) // TestTableIsWhole checks it
 		sum += minutes
-		if p.runs == "" {
-			parts = append(parts, "`"+part+"`")
-		}
 	}
 	if s.minutes == "-" {
 		s.minutes = strconv.Itoa(sum)
-		if len(parts) > 0 {
-			s.runs += ". Parts: " + strings.Join(parts, ", ")
-		}
 	}
 	return fmt.Sprintf("| `%s` | %s | %s | %s |\n", s.name, cmp.Or(strings.Trim(s.tier, "-"), "–"), s.runs, s.minutes)
 }

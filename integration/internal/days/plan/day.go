@@ -1,5 +1,3 @@
-// Package plan generates what users and bad luck do to a cluster in a day, and shrinks such days. A day is text, and
-// depends only on its seed. Package play carries it out. docs/design/days.md describes both.
 package plan
 
 import (

@@ -1,5 +1,3 @@
-// Package play carries out the steps of package plan on a world, and checks Shoal's promises after each. The checks
-// trust only the programs and the disks. docs/design/days.md lists the promises.
 package play
 
 import (

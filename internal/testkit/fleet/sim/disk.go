@@ -13,7 +13,11 @@ import (
 // Disk is the state of the disk that has a machine's data directory.
 type Disk string
 
-// The states of a disk. docs/design/scenarios.md describes their effects.
+// The states of a disk. Reads, and writes to an open file, succeed in each of them.
+//
+//   - Stalled blocks the calls that create, remove, resize or sync a file, until the disk is sound.
+//   - ReadOnly fails these calls. statfs doesn't show it, as after an I/O error of ext4 on newer kernels.
+//   - Full fails the calls that create or enlarge a file, and statfs shows no free space.
 const (
 	Sound    Disk = "sound"
 	Stalled  Disk = "stalled"

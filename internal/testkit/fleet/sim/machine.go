@@ -1,8 +1,3 @@
-// Package sim gives the agents of package fleet machines with just enough truth for users' commands: volumes with
-// files, images with digests, and programs (package app) that take time and can fail. No packet of a task is sent.
-//
-// Machines have their addresses on the loopback device, and mount volumes of a file server. So the process needs a
-// network namespace and a mount namespace of its own.
 package sim
 
 import (
