@@ -114,7 +114,7 @@ func TestChangesOutlastAgent(t *testing.T) {
 	}
 }
 
-// An older agent resets the stream if the leader dies in the middle of an answer. That may be a client's first call.
+// A stream can be reset in the middle of an answer. That may be a client's first call.
 func TestResetOfTheFirstCall(t *testing.T) {
 	a := newFakeAgent(t)
 	a.do(func() { a.cut = func() { panic(http.ErrAbortHandler) } })

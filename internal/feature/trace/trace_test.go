@@ -77,7 +77,7 @@ func TestRun(t *testing.T) {
 			t.Errorf("%s to %s: %+v %v, want %q", x.from, x.to, r, err, x.want)
 		}
 	}
-	// An older node can't probe, but has reported the path.
+	// The node can't probe, but has reported the path.
 	c.Nodes[0].Unreached = []string{"node2"}
 	if r, err := Run(t.Context(), c, "client", "web.1:80"); err != nil || r.Reaches || !strings.Contains(r.Verdict, "4789/udp) between node1 and node2 is blocked") {
 		t.Errorf("a reported path: %+v %v", r, err)

@@ -48,7 +48,10 @@ func TestOrderFlag(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Spec.Update = api.ToUpdateConfig(edit.Spec.Update)
-		if got := s.Spec.UpdatePolicy(); got.Order != k.order || got.Parallelism != 1 && k.was == nil || s.Spec.Update != nil && s.Spec.Update.Overlap != k.overlap {
+		got := s.Spec.UpdatePolicy()
+		lostDefault := got.Parallelism != 1 && k.was == nil
+		wrongOverlap := s.Spec.Update != nil && s.Spec.Update.Overlap != k.overlap
+		if got.Order != k.order || lostDefault || wrongOverlap {
 			t.Errorf("%q after %+v: %+v, want %s", k.args, k.was, s.Spec.Update, k.order)
 		}
 		wire := api.Service(s, 0)

@@ -121,7 +121,8 @@ func create(c *cli.Env) *cobra.Command {
 				return cli.UsageError(cmd, err)
 			}
 			req := &shoalv1.CreateUserRequest{User: u, ExpiresMs: s.expires.Milliseconds()}
-			if req.Credential, err = s.prepare(cmd); err != nil {
+			req.Credential, err = s.prepare(cmd)
+			if err != nil {
 				return err
 			}
 			resp, err := c.Control().CreateUser(cmd.Context(), req)
@@ -167,7 +168,8 @@ role than deploy takes stacks, grants and quota away. Running services keep what
 			if err := s.change(u, req, oldStacks, oldGrants); err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			if req.Credential, err = s.prepare(cmd); err != nil {
+			req.Credential, err = s.prepare(cmd)
+			if err != nil {
 				return err
 			}
 			for _, ref := range req.RemoveKeys {
