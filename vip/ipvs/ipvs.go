@@ -450,7 +450,7 @@ func (d *Dataplane) Apply(ctx context.Context, op reconcile.Op) error {
 func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 	n := op.Want
 	if !kern.OnlyHairpins(op) {
-		if err := prepare(n, d.log.With("network", n.Name)); err != nil {
+		if err := settings(); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
 		}
 	}
@@ -474,18 +474,6 @@ func (d *Dataplane) setNetwork(op vip.SetNetwork) error {
 		ops = append(ops, vip.SetServer{Network: hdr, Want: s, Have: vip.Server{VIP: s.VIP}})
 	}
 	return errors.Join(setServers(ops)...)
-}
-
-// prepare makes a namespace ready for the rules.
-func prepare(n vip.Network, log *slog.Logger) error {
-	finish, err := takeOver(n, log)
-	if err != nil {
-		return err
-	}
-	if err := settings(); err != nil {
-		return err
-	}
-	return finish()
 }
 
 // ApplyAll implements reconcile.Batcher: servers of one network share nftables

@@ -49,20 +49,3 @@ func FuzzParseProc(f *testing.F) {
 	f.Add("FWM  1 rr\n -> [::1]:0 Masq x 0\n -> : : :\n")
 	f.Fuzz(func(t *testing.T, s string) { parseProc(strings.NewReader(s)) })
 }
-
-// TestFlip: ports that Linux hands out and their images are disjoint, and the
-// map is its own inverse.
-func TestFlip(t *testing.T) {
-	for p := range 1 << 16 {
-		q := Flip(uint16(p))
-		if Flip(q) != uint16(p) {
-			t.Fatalf("flip of %d is %d, whose flip is %d", p, q, Flip(q))
-		}
-		if p >= 1024 && q < 1024 {
-			t.Errorf("port %d becomes the privileged %d", p, q)
-		}
-		if p >= 32768 && p <= 60999 && q >= 32768 {
-			t.Errorf("ephemeral port %d becomes %d, which is ephemeral too", p, q)
-		}
-	}
-}

@@ -172,6 +172,9 @@ func In(set string) Rule { return Of(&expr.Lookup{SourceRegister: 1, SetName: se
 // NotIn matches when the set doesn't have what is in register 1.
 func NotIn(set string) Rule { return Of(&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true}) }
 
+// IPSConfirmed is the status of a connection whose first packet has passed all rules.
+const IPSConfirmed = 1 << 3
+
 // IPSDstNAT is IPS_DST_NAT of linux/netfilter/nf_conntrack_common.h: the connection's
 // destination was translated.
 const IPSDstNAT = 1 << 5

@@ -90,7 +90,6 @@ var (
 	Hairpin = Hook{Network, TableVIP, "postrouting", NAT, Postrouting, 100, "lets a replica reach itself by its virtual IP"}
 
 	// Package vip/ipvs.
-	TakeOver   = Hook{Network, TableVIP, "take-over", Filter, Prerouting, -150, "for an instant in an upgrade: holds connections that conntrack doesn't have yet (IPVS)"}
 	Choose     = Hook{Network, TableVIP, "choose", NAT, Prerouting, -100, "marks the first packet to a virtual IP, and has conntrack translate the others (IPVS)"}
 	Chosen     = Hook{Network, TableVIP, "chosen", Filter, Prerouting, -99, "gives that packet its virtual IP back (IPVS)"}
 	IPVSErrors = Hook{Network, TableVIP, "ipvs-errors", Route, Output, -160, "sends ICMP errors about that packet to its client (IPVS)"}
@@ -158,7 +157,7 @@ var (
 
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, Gateway, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
-	Balance, Refuse, Hairpin, TakeOver, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
+	Balance, Refuse, Hairpin, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
 	Steer, SteerUs, Steered, Astray,
 	ProxySource, ProxySlots, Copy, Outer, OuterOrders, KeepNAT,
 	HostAsked, HostAnswered, HostAsked6, HostAnswered6,

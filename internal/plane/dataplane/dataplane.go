@@ -143,7 +143,6 @@ type Dataplane struct {
 	progress *progress
 	view     atomic.Pointer[spec.View] // the newest, as all planes but the overlay get it
 	made     made
-	balanced chan struct{} // closed after the first pass of VIP
 	wakes    atomic.Uint64 // calls of Wake
 	waited   atomic.Bool   // a View was complete, or meetWait is over
 	namesDue atomic.Bool   // namesWait is over: answer from incomplete Views, too
@@ -166,16 +165,14 @@ type made struct {
 
 // New returns a Dataplane that doesn't run yet.
 func New(cfg Config) *Dataplane {
-	d := &Dataplane{cfg: cfg, wake: make(chan struct{}, 1), balanced: make(chan struct{})}
+	d := &Dataplane{cfg: cfg, wake: make(chan struct{}, 1)}
 	options := func(i int) reconcile.Options {
 		return reconcile.Options{Period: cfg.Poll, Log: cfg.Log, OnPass: func(p reconcile.Pass) { d.passed(i, p) }}
 	}
 	var memo overlay.Memo
 	var vips vip.Memo
 	d.Overlay = newLoop(part[overlay.State]{"overlay", memo.Desired, overlay.Reads, d.readsWires}, overlay.NewTarget(cfg.Overlay), options(0))
-	first, balanced := options(1), sync.OnceFunc(func() { close(d.balanced) })
-	first.OnPass = func(p reconcile.Pass) { balanced(); d.passed(1, p) }
-	d.VIP = newLoop(part[vip.State]{"vip", vips.Desired, vip.Reads, d.readsVIPs}, vip.Target{Dataplane: cfg.VIP}, first)
+	d.VIP = newLoop(part[vip.State]{"vip", vips.Desired, vip.Reads, d.readsVIPs}, vip.Target{Dataplane: cfg.VIP}, options(1))
 	d.Ingress = newLoop(part[ingress.State]{"ingress", ingress.Desired, 0, d.readsPorts}, ingress.Target{Dataplane: cfg.Ingress}, options(2))
 	d.Overlay.update, d.VIP.update = memo.Update, vips.Update
 	d.Ingress.differs = ingress.Differs
@@ -226,18 +223,6 @@ func New(cfg Config) *Dataplane {
 	return d
 }
 
-// awaitBalancer waits for the first pass of the virtual IPs. In an upgrade, it gives conntrack the connections that
-// IPVS has carried. Until then these need the old rules of ports and policy.
-func (d *Dataplane) awaitBalancer(ctx context.Context) {
-	if d.cfg.VIP.Name() != "ipvs" {
-		return
-	}
-	select {
-	case <-d.balanced:
-	case <-ctx.Done():
-	}
-}
-
 // Planes returns the planes that run, the overlay first.
 func (d *Dataplane) Planes() []Plane { return d.planes }
 
@@ -269,12 +254,7 @@ func (d *Dataplane) Run(ctx context.Context, g Gossip) {
 	wg.Go(func() { d.due(ctx, meetWait, &d.waited, g.Recall) })
 	wg.Go(func() { d.due(ctx, namesWait, &d.namesDue, func() {}) })
 	for _, p := range d.planes {
-		wg.Go(func() {
-			if p == Plane(d.Ingress) || p == Plane(d.Policy) {
-				d.awaitBalancer(ctx)
-			}
-			p.run(ctx)
-		})
+		wg.Go(func() { p.run(ctx) })
 	}
 	gone := newGoneVIPs()
 	wg.Go(func() { gone.run(ctx, d.cfg.Sources.Gone) })
