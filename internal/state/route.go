@@ -77,7 +77,7 @@ func (x *routing) count(h *host, r spec.Route, n int) {
 			delete(counts, key)
 		}
 	}
-	x.needs[routeoptions.ProxyLevel(r)] += n
+	x.needs[proxyLevel(r)] += n
 	o := routeoptions.Options(r)
 	if h.passed = o.Passthrough && n > 0; !r.HTTP && !o.Passthrough {
 		h.secure += n

@@ -40,8 +40,8 @@ var Escapes = map[string]string{
 	"slash": "%2F", "backslash": "%5C", "null": "%00", "semicolon": "%3B", "percent": "%25", "question-mark": "%3F", "hash": "%23",
 }
 
-// NeedsClientCAs is a constraint of the proxy that all nodes get while a route has client-ca or a later option. An older agent can't
-// parse it, and so runs no proxy. That also holds right after a downgrade, when the agent starts from its cached assignment.
+// NeedsClientCAs is a constraint of the proxy that a leader of 1.1.0 gives all nodes while a route has client-ca or a later
+// option. Every supported node meets it.
 const NeedsClientCAs = "the node knows client-ca"
 
 // DefaultCookie is the name of the sticky cookie of a route that names none.

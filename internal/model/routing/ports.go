@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/model/routeopt"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -49,19 +48,4 @@ func LeadsToReplicas(routes []spec.Route, target string) bool {
 	path, _, _ := strings.Cut(target, "?")
 	o, _ := hosts.FindAt("", path)
 	return o != nil && !o.Redirects() && !o.Passthrough
-}
-
-// ProxyLevel returns the feature level below which a proxy would serve some requests of a route without its guards.
-func ProxyLevel(r spec.Route) int {
-	switch o := Options(r); {
-	case o.RewriteLocation: // an older proxy can't parse the options, and so loses the guards among them
-		return levels.Locations
-	case o.PassPreflight:
-		return levels.Preflights
-	case o.ClientCAs != nil || o.RejectEncoded != nil:
-		return levels.ClientCAs
-	case r.Options != "":
-		return levels.RouteOptions
-	}
-	return 0
 }

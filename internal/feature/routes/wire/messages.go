@@ -72,9 +72,9 @@ type State struct {
 	Retired bool         `json:"retired,omitempty"`
 	Ports   []uint16     `json:"ports,omitempty"` // of the sockets that come with the reply
 	At      []netip.Addr `json:"at,omitempty"`    // their addresses; an older proxy has none
-	// Options tells that it knows Route.Options. An older proxy would serve such a route without its protection.
+	// Options is always set. An agent of 1.1.0 ends a process without it.
 	Options bool `json:"options,omitempty"`
-	// Level is its feature level, which tells which options it knows; 0: below levels.ClientCAs.
+	// Level is its feature level, which tells which options of routes it knows.
 	Level int `json:"level,omitempty"`
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/model/managerfiles"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/plane/dataplane"
@@ -45,7 +46,7 @@ func newNode(t *testing.T) *node {
 func (n *node) assign(constraints ...string) {
 	n.assigned.Store(&assignment.Assignment{Assignment: dataplane.Assignment{
 		Index: 1, Proxy: spec.Proxy{Constraints: constraints},
-		Nodes:    []spec.Node{{ID: "self", Name: "self", Level: spec.LevelRoutes}},
+		Nodes:    []spec.Node{{ID: "self", Name: "self", Level: levels.Current}},
 		Services: []spec.Service{{Spec: spec.ServiceSpec{Routes: []spec.Route{{Host: "a"}}}}},
 	}})
 }

@@ -28,7 +28,7 @@ type child struct {
 	conn       *net.UnixConn
 	challenges *net.UnixConn
 	sockets    []wire.Socket // that it accepts on
-	level      int           // it knows the options of routes up to this feature level
+	outdated   bool          // it is older than the release before, and may not know all options of routes
 	status     wire.Status
 	retired    bool
 	// config and certs are what this agent has sent it; nil: nothing yet.
@@ -107,9 +107,7 @@ func (p *Proxy) attach(socket string) (*child, *wire.State, error) {
 		return nil, nil, p.drop(c, err)
 	}
 	c.retired = reply.State.Retired
-	if reply.State.Options {
-		c.level = max(reply.State.Level, levels.RouteOptions)
-	}
+	c.outdated = reply.State.Level < levels.Current-1
 	for i, port := range reply.State.Ports {
 		name := wire.Socket{Port: port}
 		if i < len(reply.State.At) {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/routes/slots"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/model/routing"
@@ -22,7 +23,6 @@ type desired struct {
 	namespaces []string            // of all the node's networks
 	tasks      map[string]bool     // of the services
 	secure     bool                // a route needs a certificate
-	level      int                 // that a process needs for the options of the routes
 	sockets    []wire.Socket
 	draining   map[string]netip.AddrPort // the gossip address of each draining task's node; zero for this node
 }
@@ -43,7 +43,6 @@ type routes struct {
 	byName     map[string]*wire.Route
 	ports      []uint16
 	secure     bool
-	level      int      // as in desired
 	addresses  []string // that some are bound to
 	everywhere bool     // some aren't bound
 }
@@ -72,7 +71,7 @@ func desire(r dataplane.Routing, was *desired) *desired {
 	d.addAddresses(v)
 	if self := r.Assigned.Node(v.Self); self != nil {
 		node := *self
-		node.Level = max(node.Level, spec.LevelRoutes) // the managers may not have heard of an upgrade yet
+		node.Level = levels.Current // the managers may not have heard of an upgrade yet
 		d.runs = len(d.sockets) > 0 && r.Assigned.Proxy.RunsOn(node)
 		d.settings.Drained = node.Availability == spec.AvailabilityDrain
 	}
@@ -171,7 +170,7 @@ func (d *desired) add(v *spec.View, s *spec.Service, was *service) {
 	if d.services == nil {
 		d.services, d.tasks = map[string]*service{}, map[string]bool{}
 	}
-	d.services[s.ID], d.secure, d.level = to, d.secure || to.secure, max(d.level, to.level)
+	d.services[s.ID], d.secure = to, d.secure || to.secure
 }
 
 func is4(p netip.Prefix) bool { return p.Addr().Is4() }
@@ -181,7 +180,7 @@ func routesOf(s *spec.Service) *routes {
 	for _, r := range s.Spec.Routes {
 		out.byName[r.Name()] = &wire.Route{Host: r.Host, Path: r.Path, HTTP: r.HTTP, Service: s.ID, Port: r.Port,
 			Options: r.Options}
-		out.secure, out.level = out.secure || !r.HTTP, max(out.level, routing.ProxyLevel(r))
+		out.secure = out.secure || !r.HTTP
 	}
 	out.ports = routing.Ports(s.Spec.Routes)
 	out.addresses, out.everywhere = routing.Addresses(s.Spec.Routes)

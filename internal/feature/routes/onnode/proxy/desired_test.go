@@ -45,7 +45,7 @@ func (c *cluster) desire(was *desired) *desired {
 func (d *desired) text() string {
 	settings := d.settings
 	settings.Tasks = nil
-	lines := []string{fmt.Sprintf("runs %t, secure %t, options %t", d.runs, d.secure, d.level > 0), "sockets " + goldentest.Fields(d.sockets),
+	lines := []string{fmt.Sprintf("runs %t, secure %t", d.runs, d.secure), "sockets " + goldentest.Fields(d.sockets),
 		goldentest.Fields(settings), fmt.Sprint("draining ", d.draining)}
 	for _, id := range slices.Sorted(maps.Keys(d.services)) {
 		s := d.services[id]

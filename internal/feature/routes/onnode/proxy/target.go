@@ -77,7 +77,7 @@ func (t target) Diff(want *desired, have observed, now time.Time) (ops []reconci
 	}
 	addSlots(have.before)
 	for _, c := range t.processes {
-		if c.level < want.level {
+		if c.outdated {
 			add("end", "the outdated proxy "+c.name(), func() error { return t.end(c) })
 		} else if c.config != have.config || c.certs != t.certs.index {
 			add("update", "the routes of proxy "+c.name(), func() error { return t.update(c, have.config) })
@@ -154,7 +154,7 @@ func (p *Proxy) close(name wire.Socket) (err error) {
 	return err
 }
 
-// end ends a process of an older version at once. It would serve routes without their options.
+// end ends an outdated process at once. It could serve routes without their options.
 func (p *Proxy) end(c *child) error {
 	c.retired = true
 	_ = p.drop(c, io.EOF) // its result is the cause

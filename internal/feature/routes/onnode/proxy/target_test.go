@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/routes/slots"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
@@ -69,7 +70,7 @@ func (n *node) Start() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	p := &process{ln: ln, state: wire.State{Binary: n.binary, Options: true}}
+	p := &process{ln: ln, state: wire.State{Binary: n.binary, Options: true, Level: levels.Current}}
 	n.processes[socket] = p
 	n.wg.Go(func() {
 		for conn, err := ln.AcceptUnix(); err == nil; conn, err = ln.AcceptUnix() {
@@ -236,5 +237,36 @@ func TestLifeOfAProxy(t *testing.T) {
 	rule("without routes, the ports are freed at once", func() { c.web.Spec.Routes = nil })
 	if len(p.sockets) > 0 || !p.exit.at.IsZero() {
 		t.Errorf("the sockets %v stay open, or a retirement counts as a crash: %v", p.sockets, p.exit)
+	}
+}
+
+// A process of the release before finishes its connections. An older one may ignore a route's guards, so it ends at once.
+// Its successor gets the same sockets in both cases.
+func TestUpgradeEndsOnlyOutdatedProxies(t *testing.T) {
+	for level, stays := range map[int]bool{levels.Current - 1: true, levels.Current - 2: false, 0: false} {
+		n := &node{t: t, dir: t.TempDir(), binary: "v1", tables: &slots.State{Tables: map[slots.Place]slots.Table{}},
+			certs: []spec.Certificate{}, processes: map[string]*process{}}
+		want := newCluster().desire(nil)
+		p, stop := n.agent()
+		n.pass(p, want)
+		old := p.current.socket
+		stop()
+		n.mu.Lock()
+		n.binary, n.processes[old].state.Level = "v2", level
+		n.mu.Unlock()
+
+		p, stop = n.agent()
+		log := n.pass(p, want)
+		if slices.Contains(n.Sockets(), old) != stays {
+			t.Errorf("level %d: the processes are %v:\n%s", level, n.Sockets(), log)
+		}
+		if !p.Serving() || strings.Contains(log, "is opened") {
+			t.Errorf("level %d: no successor serves on the same sockets:\n%s", level, log)
+		}
+		stop()
+		for _, socket := range n.Sockets() {
+			_ = n.End(socket)
+		}
+		n.wg.Wait()
 	}
 }
