@@ -100,8 +100,7 @@ func (n *node) resolve(w mdns.ResponseWriter, req *mdns.Msg) {
 
 // launcher stands for a version of the agent. Other settings replace a process as another binary does.
 func (n *node) launcher(version int) process.Launcher {
-	return process.NewLauncher(filepath.Join(n.dir, "names"),
-		process.Settings{Stale: time.Duration(version), AgentSocket: filepath.Join(n.dir, "agent")})
+	return process.NewLauncher(filepath.Join(n.dir, "names"), process.Settings{Stale: time.Duration(version)})
 }
 
 // agent is the part under test, with its loop.
@@ -260,26 +259,6 @@ func TestProcessEndsWithoutTasks(t *testing.T) {
 	a := n.start(1).show(true)
 	a.Drop("client")
 	a.show(true).stop()
-	n.until("the process has ended", func() bool { return len(n.pids()) == 0 })
-}
-
-// TestDowngrade: a process makes way for an agent that doesn't know it, but not for one that is still starting.
-func TestDowngrade(t *testing.T) {
-	n := newNode(t)
-	n.start(1).show(true, "web").stop()
-	release, err := n.launcher(2).Claim()
-	n.must(err)
-	api, err := net.Listen("unix", filepath.Join(n.dir, "agent"))
-	n.must(err)
-	defer api.Close()
-	for range 8 { // more checks than an older agent survives
-		n.must(api.(*net.UnixListener).SetDeadline(time.Now().Add(30 * time.Second)))
-		c, err := api.Accept()
-		n.must(err)
-		n.must(c.Close())
-	}
-	n.must(n.lookup("udp", "web.shoal"))
-	release()
 	n.until("the process has ended", func() bool { return len(n.pids()) == 0 })
 }
 

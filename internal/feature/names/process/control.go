@@ -17,13 +17,8 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
 )
 
-const (
-	// lookEvery is the time between two checks of whether a process without an agent is still needed.
-	lookEvery = time.Second
-	// olderLooks is how many checks in a row must find an older agent. Such an agent reads the tasks' sockets itself,
-	// but only after up to 3 s.
-	olderLooks = 3
-)
+// lookEvery is the time between two checks of whether a process without an agent is still needed.
+const lookEvery = time.Second
 
 // control does what agents ask of a name server.
 type control struct {
@@ -39,7 +34,7 @@ type control struct {
 }
 
 // serve runs a name server for the agents that connect to ln. It returns when the server has finished.
-func serve(ln *net.UnixListener, host *names.Host, identity string, olderAgent func() bool) {
+func serve(ln *net.UnixListener, host *names.Host, identity string) {
 	serving, retire := context.WithCancel(context.Background())
 	defer retire()
 	c := &control{host: host, identity: identity, metrics: prometheus.NewRegistry(), retire: retire,
@@ -56,7 +51,7 @@ func serve(ln *net.UnixListener, host *names.Host, identity string, olderAgent f
 			}
 		}
 	})
-	c.awaitEnd(serving, olderAgent)
+	c.awaitEnd(serving)
 	c.mu.Lock()
 	c.identity = ""
 	clear(c.inodes)
@@ -68,16 +63,13 @@ func serve(ln *net.UnixListener, host *names.Host, identity string, olderAgent f
 }
 
 // awaitEnd returns when the process is retired, or no longer needed.
-func (c *control) awaitEnd(serving context.Context, olderAgent func() bool) {
-	for older := 0; older < olderLooks && sleep.Beat(serving, lookEvery); {
+func (c *control) awaitEnd(serving context.Context) {
+	for sleep.Beat(serving, lookEvery) {
 		c.mu.Lock()
 		alone, idle := c.agents == 0, len(c.inodes) == 0
 		c.mu.Unlock()
 		if alone && idle {
 			return
-		}
-		if older++; !alone || !olderAgent() {
-			older = 0
 		}
 	}
 }

@@ -1,14 +1,13 @@
 // Package process runs a node's name server as a process of its own, which answers while no agent does.
 //
-// The agent passes it the tasks' sockets and the changes of names. The process ends when an agent retires it, when
-// it has neither tasks nor an agent, or when an agent runs that is too old to know it.
+// The agent passes it the tasks' sockets and the changes of names. The process ends when an agent retires it, or when
+// it has neither tasks nor an agent.
 package process
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -22,9 +21,8 @@ const command = "name-server"
 
 // Settings are what a process needs of the agent's flags. An agent with other settings replaces the process.
 type Settings struct {
-	ResolvConf  string        `json:"resolv_conf"`
-	Stale       time.Duration `json:"stale"`
-	AgentSocket string        `json:"agent_socket"`
+	ResolvConf string        `json:"resolv_conf"`
+	Stale      time.Duration `json:"stale"`
 }
 
 // identity is the argument of a process.
@@ -41,10 +39,8 @@ type Launcher struct {
 
 // NewLauncher returns the Launcher of the processes whose sockets are in a directory.
 func NewLauncher(runDir string, s Settings) Launcher {
-	for _, path := range []*string{&runDir, &s.AgentSocket} { // a process has another working directory
-		if abs, err := filepath.Abs(*path); err == nil {
-			*path = abs
-		}
+	if abs, err := filepath.Abs(runDir); err == nil { // a process has another working directory
+		runDir = abs
 	}
 	id, _ := json.Marshal(identity{s, sidecar.Binary()}) // plain values
 	return Launcher{sidecar.Kind{Command: command, RunDir: runDir}, string(id)}
@@ -77,7 +73,8 @@ func (l Launcher) Cleanup() error {
 	return errors.Join(errs...)
 }
 
-// Claim shows the processes that this agent knows of them, until release is called.
+// Claim shows the processes of 1.1.0 that this agent knows of them, until release is called. Without a claim, they end
+// before a slow agent has adopted them.
 func (l Launcher) Claim() (release func(), err error) {
 	if err := l.kind.MakeDir(); err != nil {
 		return nil, fmt.Errorf("directory of the name server: %w", err)
@@ -90,22 +87,6 @@ func (l Launcher) Claim() (release func(), err error) {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir.Name(), err), dir.Close())
 	}
 	return func() { _ = dir.Close() }, nil
-}
-
-// olderAgent reports whether an agent runs that has made no Claim.
-func olderAgent(runDir, agentSocket string) bool {
-	c, err := net.DialTimeout("unix", agentSocket, time.Second)
-	if err != nil {
-		return false
-	}
-	_ = c.Close()
-	dir, err := os.Open(runDir)
-	if err != nil {
-		return errors.Is(err, os.ErrNotExist)
-	}
-	defer dir.Close()
-	lock := unix.Flock_t{Type: unix.F_WRLCK}
-	return unix.FcntlFlock(dir.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type == unix.F_UNLCK
 }
 
 // PIDs returns the name servers whose sockets are below a directory.

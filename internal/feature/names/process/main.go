@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -47,7 +46,7 @@ func run(args []string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { trim.Run(ctx) })
-	serve(ln, host, args[1], func() bool { return olderAgent(filepath.Dir(args[0]), id.AgentSocket) })
+	serve(ln, host, args[1])
 	cancel()
 	wg.Wait()
 	return nil

@@ -105,7 +105,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	addresses := host.New(cfg.Instance)
 	cfg.Addresses.Kernel, cfg.Addresses.File = addresses, filepath.Join(runDir, "holders.json")
 	names := namesprocess.NewLauncher(filepath.Join(runDir, "names"),
-		namesprocess.Settings{ResolvConf: resolvConfPath, Stale: cfg.DNSStale, AgentSocket: cfg.Socket})
+		namesprocess.Settings{ResolvConf: resolvConfPath, Stale: cfg.DNSStale})
 	release, err := names.Claim()
 	if err != nil {
 		return err
