@@ -205,7 +205,6 @@ func (m *member) buildTasks(id identity.Identity) {
 	m.writers = writers.New(writers.Config{
 		Node: id.NodeID, Managers: m.client, Runtime: leaser, Log: m.log,
 		Running: func() map[string]spec.Lease { return m.tasks.Writers() },
-		Level:   func() int { return m.assigned.Get().ClusterLevel() },
 	})
 	m.tasks = runner.New(runner.Config{
 		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(), HostMoved: id.Moved,

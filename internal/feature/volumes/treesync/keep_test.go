@@ -1,11 +1,8 @@
 package treesync
 
 import (
-	"bytes"
-	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -105,25 +102,6 @@ func TestWhatCantBeKeptFailsTheFirstRound(t *testing.T) {
 		if disk := (*DiskError)(nil); !errors.As(err, &disk) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
-		var list bytes.Buffer // of an older receiver
-		must(t, gob.NewEncoder(&list).Encode(listed{Measure: true}))
-		if err := Send(t.Context(), from, &list, io.Discard, false); err == nil || !strings.Contains(err.Error(), "upgrade the target") {
-			t.Errorf("%s to an older receiver: %v", want, err)
-		}
-	}
-}
-
-func TestStampsOfAnOlderSenderAreNotUsed(t *testing.T) {
-	r := &Receiver{Dir: t.TempDir()}
-	own := func(kind uint32) *meta {
-		return &meta{Mode: kind | 0o700, UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
-	}
-	sum := hashOf(blocks{0: hashOf(make([]byte, 5))}.pack())
-	said := encoded(entry{Kind: kindEnter}, entry{Kind: kindFile, Name: "a", Size: 5}, entry{Kind: kindBlock, Size: 5},
-		entry{Kind: kindEnd, Meta: own(unix.S_IFREG), Stamp: stamp{Inode: 7, Size: 5}, Sum: sum}, entry{Kind: kindLeave, Meta: own(unix.S_IFDIR)})
-	_, err := r.Round(t.Context(), bytes.NewReader(said), io.Discard)
-	if must(t, err); r.tree.files["a"].stamp != (stamp{}) {
-		t.Error("the next round would tell the sender to skip the file")
 	}
 }
 

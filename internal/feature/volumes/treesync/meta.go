@@ -60,23 +60,6 @@ func ofMachine(name string) bool {
 	return hasPrefix(name, "security.selinux", "security.SMACK64", "security.apparmor", "security.ima", "security.evm", "btrfs.")
 }
 
-// forOldReceiver leaves out the attributes of the machine. It fails for all else that a receiver without a key would
-// refuse or drop.
-func (m *meta) forOldReceiver() error {
-	const advice = "the target's version of Shoal can't keep its %s: upgrade the target first"
-	for name := range m.Attributes {
-		if ofMachine(name) {
-			delete(m.Attributes, name)
-		} else if !hasPrefix(name, "user.", "trusted.", "system.posix_acl_") && name != "security.capability" {
-			return fmt.Errorf(advice, "attribute "+name)
-		}
-	}
-	if m.Flags&inodeflags.Behaviour != 0 {
-		return fmt.Errorf(advice, "flags "+m.Flags.String())
-	}
-	return nil
-}
-
 func readMeta(path string, st *unix.Stat_t) (*meta, error) {
 	m := &meta{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Device: uint64(st.Rdev), Atime: st.Atim, Mtime: st.Mtim}
 	names, err := attributeNames(path)

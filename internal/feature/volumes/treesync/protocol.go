@@ -7,8 +7,6 @@
 //
 // Owners, modes, times, hard and symbolic links, devices, holes, extended attributes and inode flags are kept, or the
 // round fails. Neither side follows a link, and no name leads out of the directory.
-//
-// Either side may be of an older version, which knows no key for the hashes and no inode flags.
 package treesync
 
 import (
@@ -36,7 +34,7 @@ const (
 // hash identifies the bytes of a block. The zero value matches no block.
 type hash [16]byte
 
-// hashOf returns the start of the SHA-256, for the other side of an older version.
+// hashOf returns the start of the SHA-256.
 func hashOf(b []byte) hash {
 	sum := sha256.Sum256(b)
 	return hash(sum[:len(hash{})])
@@ -90,11 +88,9 @@ type stamp struct {
 func stampOf(st *unix.Stat_t) stamp { return stamp{st.Ino, st.Size, st.Ctim, st.Mtim} }
 
 // atRest returns the stamp of a file that nobody has open for writing. Only such a stamp proves that the file stays as
-// it is, because a write sets the times when it begins. Older senders don't look for writers. A negative size tells
-// their stamps from these, and passes through older receivers.
+// it is, because a write sets the times when it begins. Its size is negative, because receivers of 1.1.0 keep no
+// other stamps.
 func atRest(st *unix.Stat_t) stamp { return stamp{st.Ino, ^st.Size, st.Ctim, st.Mtim} }
-
-func (s stamp) isAtRest() bool { return s.Size < 0 }
 
 // listed is a regular file that the receiver has. One without a path ends the list.
 type listed struct {
@@ -103,7 +99,7 @@ type listed struct {
 	Blocks []byte
 	// Measure, at the end of the list, asks for the size of the source.
 	Measure bool
-	// Key, at the end of the list, is that of the hashes. Older receivers have none.
+	// Key, at the end of the list, is that of the hashes.
 	Key []byte
 }
 
@@ -135,7 +131,7 @@ type entry struct {
 	Sum    hash
 	Disk   usage
 	Flags  inodeflags.Flags // of kindEnter and kindFile
-	// The first entry is of kindProgress, except from older senders. It says whether the hashes use the receiver's
-	// key, and whether the round is the last.
+	// The first entry is of kindProgress. It says whether the hashes use the receiver's key, and whether the round
+	// is the last.
 	Keyed, Last bool
 }

@@ -72,7 +72,7 @@ func (r *Receiver) Resume(ctx context.Context) error {
 		_, _ = rand.Read(r.key) // never fails
 		var ok bool
 		if r.keyed, ok = keyedHash(r.key); !ok {
-			r.key = []byte{0} // no key, but not an older receiver
+			r.key = []byte{0} // no key; a sender of 1.1.0 takes nil for an older receiver
 		}
 	}
 	if err := inodeflags.Unlock(r.Dir); err != nil {
@@ -244,8 +244,7 @@ func (r *round) hasRoomForAll(dir *os.File, total entry) error {
 	if err != nil {
 		return err
 	}
-	// An older sender tells only the size.
-	return hasRoom(dir, usage{max(total.Disk.Bytes, total.Size) - have.Bytes, total.Disk.Inodes - have.Inodes})
+	return hasRoom(dir, usage{total.Disk.Bytes - have.Bytes, total.Disk.Inodes - have.Inodes})
 }
 
 // directory applies the entries up to the end of a directory.
@@ -414,9 +413,7 @@ func (r *round) file(dir *os.File, in *folder, head entry) error {
 			if r.hash(have.blocks.pack()) != e.Sum {
 				return errors.New("the copy differs from the source: check the disks of both nodes")
 			}
-			if e.Stamp.isAtRest() {
-				have.stamp = e.Stamp
-			}
+			have.stamp = e.Stamp
 			if err := e.Meta.apply(at(dir, head.Name), unix.S_IFREG); err != nil || r.temporary {
 				return err
 			}

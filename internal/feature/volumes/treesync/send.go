@@ -54,7 +54,6 @@ type sender struct {
 	last   bool
 	mirror *Mirror // nil: the receiver is on another machine
 
-	old     bool // the receiver is of an older version
 	hash    func([]byte) hash
 	have    map[string]listed // by path
 	links   map[inode]string  // the first path of each file with several
@@ -88,15 +87,11 @@ func (s *sender) send(dir string, in io.Reader, out io.Writer) error {
 	}
 	first := entry{Kind: kindProgress, Last: s.last}
 	s.hash, first.Keyed = keyedHash(file.Key)
-	s.old = file.Key == nil
 	if err := s.enc.Encode(first); err != nil {
 		return err
 	}
 	if file.Measure {
 		size, disk, err := measure(s.ctx, root, func() error { return s.progress(0) })
-		if s.old {
-			size = disk.Bytes // it checks its room by this number
-		}
 		if err := errors.Join(err, s.enc.Encode(entry{Kind: kindTotal, Size: size, Disk: disk})); err != nil {
 			return err
 		}
@@ -131,9 +126,6 @@ func (s *sender) meta(path string, st *unix.Stat_t, f *os.File) (*meta, error) {
 	m, err := readMeta(path, st)
 	if err == nil && f != nil && s.mirror == nil {
 		err = m.readFlags(f)
-	}
-	if err == nil && s.old {
-		err = m.forOldReceiver()
 	}
 	return m, err
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
@@ -40,7 +39,6 @@ type Config struct {
 	Runtime  runtime.Leaser // nil: the node can't run single writers
 	// Running returns the leases of the single writers that run or are being started, by task.
 	Running func() map[string]spec.Lease
-	Level   func() int // returns the cluster's feature level
 	Log     *slog.Logger
 }
 
@@ -67,10 +65,7 @@ func (r *Renewer) Acquire(ctx context.Context, task string, l spec.Lease) error 
 	if r.cfg.Runtime == nil {
 		return errors.New("this node's runtime can't end a task when its lease runs out")
 	}
-	req := &shoalv1.RenewLeasesRequest{Starting: []string{task}}
-	if r.cfg.Level != nil && r.cfg.Level() >= levels.Inferred { // older leaders refuse the field
-		req.Holder = r.holder
-	}
+	req := &shoalv1.RenewLeasesRequest{Starting: []string{task}, Holder: r.holder}
 	resp, from, err := r.ask(ctx, l, req)
 	switch {
 	case err != nil:
