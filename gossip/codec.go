@@ -56,15 +56,14 @@ const (
 	msgShare                         // body: delta, cover
 	msgStatus                        // body: status
 	msgSilent                        // body: ID of a node that doesn't answer the sender
-	msgEcho                          // body: id
-	msgEchoReply                     // body: id
+	// Nodes of 0.4.0 send the next two numbers. A new type must not use them.
 )
 
 func (t msgType) String() string {
-	if t < msgDelta || t > msgEchoReply {
+	if t < msgDelta || t > msgSilent {
 		return fmt.Sprintf("type(%d)", byte(t))
 	}
-	return [...]string{"delta", "digest", "digest sum", "digest reply", "fetch", "fetch reply", "barrier", "barrier ack", "state", "have", "metadata", "share", "status", "silent node", "echo", "echo reply"}[t-1]
+	return [...]string{"delta", "digest", "digest sum", "digest reply", "fetch", "fetch reply", "barrier", "barrier ack", "state", "have", "metadata", "share", "status", "silent node"}[t-1]
 }
 
 // Bounds of decoded values.
@@ -623,7 +622,7 @@ func decode(b []byte) (*message, error) {
 		m.status = r.status()
 	case msgSilent:
 		m.node = r.id()
-	case msgDigest, msgDigestSum, msgDigestRep, msgFetch, msgFetchReply, msgBarrier, msgBarrierAck, msgEcho, msgEchoReply:
+	case msgDigest, msgDigestSum, msgDigestRep, msgFetch, msgFetchReply, msgBarrier, msgBarrierAck:
 		m.id = r.uvarint()
 	default:
 		r.fail(errForeign)
@@ -756,8 +755,7 @@ type meta struct {
 	path
 }
 
-// path is a node's end of the data path: see spec.Peer's MTU and Answers. A node
-// of a version before these says neither.
+// path is a node's end of the data path: see spec.Peer's MTU and Answers.
 type path struct {
 	mtu     int
 	answers bool
@@ -780,12 +778,10 @@ func decodeMeta(b []byte) (m meta, err error) {
 		r.fail(fmt.Errorf("epoch %d, sequence %d, incarnation %d", m.epoch, m.seq, inc))
 	}
 	m.maxInc = uint32(inc)
-	if r.err == nil && len(r.b) > 0 { // an older node says no more
-		if mtu := r.uvarint(); mtu <= maxMTU {
-			m.mtu = int(mtu)
-		}
-		m.answers = r.byte() == 1
+	if mtu := r.uvarint(); mtu <= maxMTU {
+		m.mtu = int(mtu)
 	}
+	m.answers = r.byte() == 1
 	if r.err != nil {
 		return meta{}, fmt.Errorf("node metadata: %w", r.err)
 	}

@@ -215,15 +215,8 @@ func TestMeta(t *testing.T) {
 			t.Fatalf("got %+v, %v", got, err)
 		}
 	}
-	old := m
-	old.path = path{}
-	short := len(old.encode()) - 2 // as versions before the path's fields wrote it
 	for i := range b {
-		got, err := decodeMeta(b[:i])
-		switch {
-		case i == short && (err != nil || got != old):
-			t.Fatalf("of an older version: %+v, %v", got, err)
-		case i != short && err == nil:
+		if got, err := decodeMeta(b[:i]); err == nil {
 			t.Fatalf("%d bytes are understood as %+v", i, got)
 		}
 	}
@@ -232,6 +225,7 @@ func TestMeta(t *testing.T) {
 		t.Fatalf("understood as %+v", got)
 	}
 	// What can't be a link's MTU is as if it was not said.
+	short := len(b) - len(binary.AppendUvarint(nil, maxMTU)) - 1 // without the path's fields
 	for _, mtu := range []uint64{maxMTU + 1, math.MaxUint32, math.MaxUint64} {
 		b := append(binary.AppendUvarint(b[:short:short], mtu), 1)
 		if got, err := decodeMeta(b); err != nil || got.mtu != 0 || !got.answers {

@@ -51,9 +51,6 @@ type Snapshot struct {
 	Synced bool
 }
 
-// ErrLeft is returned by what needs a member after Leave.
-var ErrLeft = errors.New("gossip: this node has left the cluster")
-
 // Gossip is one node's part in the gossip. Make it with Open, start it with
 // Run. All methods may be called concurrently, before and during Run.
 type Gossip struct {

@@ -59,8 +59,6 @@ func (g *Gossip) receive(b []byte) {
 		g.onBarrier(m)
 	case msgBarrierAck:
 		g.onBarrierAck(m)
-	case msgEcho: // of versions up to feature level 22, in the mesh
-		g.packet(m.from, m.addr, (&message{header: g.header(msgEchoReply), id: m.id}).encode())
 	case msgMeta:
 		g.onMeta(m.meta)
 	}
