@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/plane/reconcile/objects"
 	"github.com/shoalnet/shoal/spec"
@@ -199,7 +198,7 @@ func (s *State) devSysctls(ns, dev string) {
 }
 
 // sandbox adds the wires of one task.
-func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec.Catalog, entrances map[spec.Entrance]bool, level int) {
+func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec.Catalog, entrances map[spec.Entrance]bool) {
 	owner := objects.Owner{Kind: objects.Task, ID: b.Task, Name: b.Name}
 	s.Owners[b.Netns] = owner
 	s.Add(Sandbox{Netns: b.Netns, Task: b.Task, Foreign: b.Owns(), NoLoopback6: b.NoLoopback6})
@@ -250,7 +249,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 			if x.Is6() {
 				s.Add(Sysctl{b.Netns, eth, "net.ipv6.conf." + eth + ".disable_ipv6", "0"})
 			}
-			own := taskAddr(b.Netns, eth, x, n.Subnets, level)
+			own := taskAddr(b.Netns, eth, x, n.Subnets)
 			if own.Broadcast = x.Is4() && n.multicast; own.Broadcast {
 				for _, groups := range reserved.GroupRoutes {
 					s.addFirst(Route{Netns: b.Netns, Dst: groups, Metric: ethMetric, Dev: eth, Src: x})
@@ -294,7 +293,7 @@ func (s *State) sandbox(b spec.Sandbox, nets map[string]*network, services *spec
 	}
 	if b.DNSPort != 0 {
 		// A task's own rules may expect tracked queries.
-		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: level >= levelStatelessDNS && !b.Owns(), Asked: Join(asked)})
+		s.Add(Redirect{Netns: b.Netns, Port: b.DNSPort, Stateless: !b.Owns(), Asked: Join(asked)})
 	}
 }
 
@@ -312,22 +311,13 @@ func handover(b spec.Sandbox) Handover {
 	return Handover{Serial: b.Handover.Serial, Done: Join(done)}
 }
 
-// levelStatelessDNS is the cluster's feature level from which on DNS queries are redirected without
-// NAT. An agent from before would lose the answers to the queries that waited for it.
-const levelStatelessDNS = levels.StatelessDNS
-
-// levelSubnet6 is the cluster's feature level from which on a task's IPv6 address has the
-// length of its subnet. The kernel can't change that in place, so an agent from before
-// would take the address away from a running task, for a moment.
-const levelSubnet6 = levels.Subnet6
-
 // taskAddr is an address inside of a task. It has the length of its subnet, because
 // programs tell by that who their neighbours are (dnsmasq's --local-service, PostgreSQL's
 // samenet), but no route to it: the way to the others is by the gateway.
-func taskAddr(netns, dev string, a netip.Addr, subnets []netip.Prefix, level int) Addr {
+func taskAddr(netns, dev string, a netip.Addr, subnets []netip.Prefix) Addr {
 	o := Addr{Netns: netns, Dev: dev, Prefix: host(a)}
 	for _, p := range subnets {
-		if p.Contains(a) && (a.Is4() || level >= levelSubnet6) {
+		if p.Contains(a) {
 			o.Prefix = netip.PrefixFrom(a, p.Bits())
 		}
 	}
@@ -437,15 +427,6 @@ func HostTable(instance string) string {
 // host's namespace.
 func MembersTable(instance string) string {
 	return strings.TrimSuffix(HostTable(instance), reserved.TableEgress) + reserved.TableMembers
-}
-
-// IsRouter tells whether a is the router address of some node.
-func IsRouter(a netip.Addr) bool {
-	if a.Is4() {
-		return spec.RouterPrefix.Contains(a)
-	}
-	b, r := a.As16(), router6(0).As16()
-	return slices.Equal(b[:14], r[:14])
 }
 
 // IsVTEPMAC tells whether m is spec.VTEPMAC of some node.

@@ -175,7 +175,7 @@ func (m *Memo) makeLocal(v *spec.View, services *spec.Catalog, self spec.Peer, s
 		s.foldingLink(v, m.nets[n.ID])
 	}
 	for _, b := range v.Sandboxes {
-		s.sandbox(b, m.nets, services, m.entrances, v.Level)
+		s.sandbox(b, m.nets, services, m.entrances)
 	}
 	m.local = s
 }

@@ -24,7 +24,7 @@ func step(r *rand.Rand, was *spec.View, version uint64) *spec.View {
 	addrs := ips(fmt.Sprintf("10.0.%d.%d", 1+which, 2+r.IntN(7)))
 	switch r.IntN(20) {
 	case 0:
-		v.Level, v.Underlay.MTU, v.Instance = r.IntN(9), 1300+200*r.IntN(2), []string{"i", "i", "j"}[r.IntN(3)]
+		v.Underlay.MTU, v.Instance = 1300+200*r.IntN(2), []string{"i", "i", "j"}[r.IntN(3)]
 		v.Underlay.Addr = ips("192.0.2.1", "192.0.2.1", "192.0.2.1", "2001:db8::1")[r.IntN(4)]
 	case 1:
 		v.Agents = []netip.AddrPort{netip.AddrPortFrom(ip("192.0.2.3"), uint16(2376+r.IntN(2))), netip.MustParseAddrPort("192.0.2.2:2377")}

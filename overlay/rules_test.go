@@ -23,7 +23,7 @@ func subnets(texts string) []netip.Prefix { return overlay.ParsePrefixes(texts) 
 
 // small has one network, a task on it here, and one on each of two other nodes.
 func small() *spec.View {
-	return &spec.View{Self: "n1", Instance: "i", Complete: true, Level: 5,
+	return &spec.View{Self: "n1", Instance: "i", Complete: true,
 		Underlay: spec.Underlay{Addr: ip("192.0.2.1"), VXLANPort: 4789, MTU: 1500},
 		Peers: []spec.Peer{{ID: "n1", Number: 1, Addr: ip("192.0.2.1")},
 			{ID: "n2", Number: 2, Addr: ip("192.0.2.2"), ControlPort: 2377, GossipPort: 7946}, {ID: "n3", Number: 3, Addr: ip("192.0.2.3")}},
@@ -130,7 +130,6 @@ func TestRulesOfNetworks(t *testing.T) {
 	for _, mtu := range []int{1330, 1329, 600} {
 		rule(fmt.Sprint("TCP's segments over IPv6 fit an underlay of ", mtu), func(v *spec.View) { v.Peers[0].MTU = mtu })
 	}
-	rule("old agents keep a task's IPv6 address without its subnet", func(v *spec.View) { v.Level = 4 })
 	rule("multicast is only for IPv4", func(v *spec.View) { v.Networks[0].Options = map[string]string{spec.OptMulticast: ""} })
 }
 
@@ -157,11 +156,9 @@ func TestRulesOfTasks(t *testing.T) {
 	}
 	rule := rules(golden)
 	dns := task(func(b *spec.Sandbox, _ *spec.Attachment) { b.DNSPort = 5300 })
-	level := func(n int) func(*spec.View) { return func(v *spec.View) { v.Level = n } }
 	owned := task(func(b *spec.Sandbox, _ *spec.Attachment) { b.Handover.Serial = 7 })
-	rule("queries are redirected by NAT below level 7", dns, level(6))
-	rule("and without NAT from then on", dns, level(7))
-	rule("a task that owns its namespace keeps NAT, may ask by ARP, and has a route for VPN clients", dns, level(7), owned)
+	rule("queries are redirected without NAT", dns)
+	rule("a task that owns its namespace keeps NAT, may ask by ARP, and has a route for VPN clients", dns, owned)
 	rule("another program's container may not ask", task(func(b *spec.Sandbox, _ *spec.Attachment) { b.Foreign, b.NoLoopback6 = true, true }))
 	rule("a task keeps its own MAC address", task(func(_ *spec.Sandbox, a *spec.Attachment) { a.MAC = "02:00:00:00:00:07" }))
 	rule("the number of a device is the metric of its routes", task(func(_ *spec.Sandbox, a *spec.Attachment) { a.Iface = "eth3" }))
@@ -317,12 +314,6 @@ func TestRulesOfEncryption(t *testing.T) {
 }
 
 func TestAddressesOfNodes(t *testing.T) {
-	routers := overlay.Routers(300)
-	for a, want := range map[netip.Addr]bool{routers[0]: true, routers[1]: true, ip("169.254.1.1"): false, ip("fe80::1"): false} {
-		if overlay.IsRouter(a) != want {
-			t.Errorf("%s is a router's address: %t", a, !want)
-		}
-	}
 	for text, want := range map[string]bool{"02:53:68:00:01:2c": true, "02:53:69:00:01:2c": false, "02:53:68:00:00:00:01:2c": false} {
 		if m, _ := net.ParseMAC(text); overlay.IsVTEPMAC(m) != want {
 			t.Errorf("%s is a node's MAC address: %t", m, !want)

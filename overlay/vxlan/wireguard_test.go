@@ -67,7 +67,7 @@ func (f *fleet) sandbox(i int) string { return f.nodes[i].instance + "-task-t" }
 func (f *fleet) view(i int) *spec.View {
 	id := func(i int) string { return string(rune('a'+i)) + "node2222222" }
 	m := f.nodes[i]
-	v := &spec.View{Self: id(i), Instance: m.instance, Complete: true, Level: 6, Underlay: m.under, Encryption: f.enc, Networks: []spec.Network{f.app()}}
+	v := &spec.View{Self: id(i), Instance: m.instance, Complete: true, Underlay: m.under, Encryption: f.enc, Networks: []spec.Network{f.app()}}
 	if f.steps != nil {
 		n := &v.Networks[0]
 		n.Encrypting, n.Converted, n.Encrypted = f.steps[i], f.steps[i] != "", f.steps[i] == spec.EncryptRefuse

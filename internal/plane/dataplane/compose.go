@@ -244,7 +244,6 @@ func peers(in inputs, partners []*spec.Node) []spec.Peer {
 	if in.assigned != nil {
 		for _, n := range partners {
 			p := spec.Peer{ID: n.ID, Name: n.Name, Number: n.Number, Addr: n.Addr, Liveness: spec.PeerDead, ControlPort: n.ControlPort, GossipPort: n.GossipPort, Keys: spec.ToPeerKeys(n.EncryptionKeys)}
-			p.Floats = n.Level >= spec.LevelAddresses
 			if n.DataPathAddr.IsValid() {
 				p.Addr = n.DataPathAddr
 			}

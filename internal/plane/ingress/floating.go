@@ -133,7 +133,7 @@ func (b *builder) relays() map[int]spec.Peer {
 	}
 	out := map[int]spec.Peer{}
 	for _, p := range b.v.Peers {
-		if p.ID != b.v.Self && routable(p) && p.Floats && p.Addr.BitLen() == b.v.Underlay.Addr.BitLen() &&
+		if p.ID != b.v.Self && routable(p) && p.Addr.BitLen() == b.v.Underlay.Addr.BitLen() &&
 			(!encrypted || b.v.Encrypts(p)) {
 			out[p.Number] = p
 		}

@@ -41,7 +41,7 @@ func with(changes ...change) *spec.View {
 			Attachments: []spec.Attachment{{Network: appID, Addrs: ips("10.0.1.10")}, {Network: dbID, Addrs: ips("10.0.2.10")}}}},
 		Endpoints: []spec.Endpoint{{Task: "web222222222", Service: "svc", Network: appID, Node: "n1", State: spec.EndpointActive, Addrs: ips("10.0.1.10")}}}
 	for i := 1; i <= 3; i++ {
-		v.Peers = append(v.Peers, spec.Peer{ID: fmt.Sprint("n", i), Number: i, Addr: ip(fmt.Sprint("192.0.2.", i)), Floats: true})
+		v.Peers = append(v.Peers, spec.Peer{ID: fmt.Sprint("n", i), Number: i, Addr: ip(fmt.Sprint("192.0.2.", i))})
 	}
 	for _, c := range changes {
 		c(v, &v.Services[0], &v.Sandboxes[0])
@@ -224,7 +224,7 @@ func TestRulesOfFloatingAddresses(t *testing.T) {
 	rule("the witness has the next higher number", view(func(v *spec.View) { v.Peers[0].Number, v.Peers[1].Number = 2, 1 }))
 	rule("among many, too", view(func(v *spec.View) {
 		for n := 10; n < 60; n++ {
-			v.Peers = append(v.Peers, spec.Peer{ID: fmt.Sprint("p", n), Number: n, Addr: ip("192.0.2.9"), Floats: true})
+			v.Peers = append(v.Peers, spec.Peer{ID: fmt.Sprint("p", n), Number: n, Addr: ip("192.0.2.9")})
 		}
 	}), ports())
 	rule("a dead node is no witness", view(func(v *spec.View) { v.Peers[1].Liveness, v.Peers[2].Liveness = spec.PeerDead, spec.PeerDead }))
@@ -233,7 +233,6 @@ func TestRulesOfFloatingAddresses(t *testing.T) {
 		name   string
 		change func(*spec.Peer)
 	}{
-		{"an old agent", func(p *spec.Peer) { p.Floats = false }},
 		{"another IP version", func(p *spec.Peer) { p.Addr = ip("2001:db8::2") }},
 		{"no number", func(p *spec.Peer) { p.Number = 0 }},
 	} {

@@ -50,7 +50,7 @@ func (x floats) addTo(v *spec.View, n *node) {
 		v.Services = append(v.Services, spec.Service{ID: "svc" + a.ID, Ingress: appID, Spec: spec.ServiceSpec{Egress: a.Name}})
 	}
 	for i := range v.Peers {
-		if v.Peers[i].Floats = true; x.dead != nil && v.Peers[i].ID == x.dead.id {
+		if x.dead != nil && v.Peers[i].ID == x.dead.id {
 			v.Peers[i].Liveness = spec.PeerDead
 		}
 	}
