@@ -437,14 +437,3 @@ func (a *Agent) Heard() (h Heard) {
 	}
 	return h
 }
-
-// PeerStats tell how connections between nodes are; false while the node is in
-// no cluster. For metrics.
-func (a *Agent) PeerStats() (peer.Stats, peer.Info, bool) {
-	m := a.current()
-	if m == nil {
-		return peer.Stats{}, peer.Info{}, false
-	}
-	info, ok := m.creds.Info()
-	return m.peer.Stats(), info, ok
-}

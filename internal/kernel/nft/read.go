@@ -470,13 +470,6 @@ func (t *Table) String() string {
 	return FamilyName(t.Family) + " " + strings.TrimSuffix(t.Name, ownedSuffix)
 }
 
-// Expressions lists the names of the rule's expressions.
-func (r KernelRule) Expressions() []string {
-	var out []string
-	r.Each(func(name string, _ []byte) { out = append(out, name) })
-	return out
-}
-
 // ReadChain reads one chain with its rules; nil if it or its table is absent.
 func ReadChain(f nftables.TableFamily, table, name string) (*KernelChain, error) {
 	msgs, err := Request(uint8(f), unix.NFNL_SUBSYS_NFTABLES, unix.NFT_MSG_GETCHAIN, unix.NLM_F_ACK,

@@ -56,11 +56,6 @@ func (s Stamp) Events(before Stamp) ([]Event, bool) {
 	return slices.Clip(s.log.events[from-s.log.dropped:]), true
 }
 
-// TableForm tells whether the stamps' table may have changed in anything but elements.
-func (s Stamp) TableForm(before Stamp) bool {
-	return s.inTable(before, func(e Event) bool { return e.Key == nil })
-}
-
 // Rules tells whether the rules of a chain of the stamps' table may have changed.
 func (s Stamp) Rules(before Stamp, chain string) bool {
 	return s.inTable(before, func(e Event) bool { return e.Set == "" && (e.Chain == chain || e.Chain == "") })

@@ -351,15 +351,9 @@ func localBackends(own []*spec.Endpoint, service string, n spec.Network, v6 bool
 	return takes, drains
 }
 
-// Health tells how many replicas on this node take connections of a port that
-// is published with mode local; ok is false if there is no such port. An
-// external load balancer asks for it, to choose nodes.
-func Health(v *spec.View, published uint16, protocol string) (localReplicas int, ok bool) {
-	return HealthAt(v, "", published, protocol)
-}
-
-// HealthAt returns what Health does, for the port at one floating address, given by its name. Without a name it
-// returns the most replicas that the port has at any address.
+// HealthAt returns how many replicas on this node take connections of a port that is published with mode local; ok is
+// false if there is no such port. An external load balancer asks for it, to choose nodes. address is the name of a
+// floating address. Without a name, HealthAt returns the most replicas that the port has at any address.
 func HealthAt(v *spec.View, address string, published uint16, protocol string) (localReplicas int, ok bool) {
 	for _, svc := range v.AllServices().With(spec.Exposed) {
 		for _, p := range svc.Ports {

@@ -176,12 +176,12 @@ func TestHealth(t *testing.T) {
 		n     int
 		ok    bool
 	}{{8083, spec.TCP, 2, true}, {8083, spec.UDP, 0, false}, {8080, spec.TCP, 0, false}, {1, spec.TCP, 0, false}} {
-		if n, ok := ingress.Health(v, c.port, c.proto); n != c.n || ok != c.ok {
+		if n, ok := ingress.HealthAt(v, "", c.port, c.proto); n != c.n || ok != c.ok {
 			t.Errorf("%d/%s: %d %v", c.port, c.proto, n, ok)
 		}
 	}
 	v.Networks = nil
-	if n, ok := ingress.Health(v, 8083, spec.TCP); n != 0 || !ok {
+	if n, ok := ingress.HealthAt(v, "", 8083, spec.TCP); n != 0 || !ok {
 		t.Error(n, ok)
 	}
 }

@@ -61,8 +61,6 @@ type HostTable struct {
 	// Taken, which is as in [SourcePorts].
 	Floating bool
 	Taken    string
-	// Deprecated: HighAt is always empty. See [SourcePorts].
-	HighAt string
 }
 
 // Localnet lets packets from 127.0.0.1 leave by a way out

@@ -19,6 +19,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/shoalnet/shoal/internal/runtime/registryauth"
 )
 
 // host is a registry, or a mirror of one, that has app:1 and any number of layers.
@@ -234,7 +236,8 @@ func TestLoginStays(t *testing.T) {
 		}
 		return false
 	})
-	if err := pullFrom(t, &transfer{}, EncodeAuth(Auth{Username: "ana", Password: "secret"}), 5, registry, mirror); err != nil {
+	auth := registryauth.Encode(registryauth.Auth{Username: "ana", Password: "secret"})
+	if err := pullFrom(t, &transfer{}, auth, 5, registry, mirror); err != nil {
 		t.Fatal(err)
 	}
 	if tokens < 2 {

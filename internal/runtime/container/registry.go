@@ -103,13 +103,7 @@ func (c RegistryConfig) insecure(ctx context.Context, host string) bool {
 	})
 }
 
-// Auth is what docker's X-Registry-Auth holds.
-type Auth = registryauth.Auth
-
-// EncodeAuth is the form in which it is handed on.
-func EncodeAuth(a Auth) string { return registryauth.Encode(a) }
-
-func decodeAuth(s string) (a Auth, err error) {
+func decodeAuth(s string) (a registryauth.Auth, err error) {
 	if s == "" {
 		return a, nil
 	}
@@ -118,7 +112,7 @@ func decodeAuth(s string) (a Auth, err error) {
 		err = json.Unmarshal(b, &a)
 	}
 	if err != nil {
-		return Auth{}, errors.New("the registry's user and password can't be read: log in again with 'shoal login'")
+		return registryauth.Auth{}, errors.New("the registry's user and password can't be read: log in again with 'shoal login'")
 	}
 	return a, nil
 }

@@ -31,7 +31,6 @@ type Config struct {
 	Lacks   Lacks       // what to do without, beside what the kernel lacks
 	Host    string      // the node's network namespace; "": this process's
 	Sockets *Sockets    // nil: the node doesn't balance in sockets
-	IPVS    bool        // has no effect: the programs are the same for both data paths
 }
 
 // Dataplane implements fastpath.Dataplane.

@@ -668,16 +668,8 @@ func delLocal(o ingress.Local) error {
 
 // ---- the whole ----
 
-// Cleanup removes everything of an instance from the host's namespace. What is
+// Cleanup removes everything of the Dataplane's instance from the host's namespace. What is
 // in overlay namespaces goes with them: see vxlan.Cleanup.
-func Cleanup(instance string) error {
-	d := New(Config{Instance: instance})
-	defer d.Close()
-	return d.Cleanup()
-}
-
-// Cleanup removes everything of the Dataplane's instance, as the function of
-// that name does.
 func (d *Dataplane) Cleanup() error {
 	d.Close()
 	return d.do("", func() error {
