@@ -156,8 +156,7 @@ func (m *member) depart(ctx context.Context, force bool) error {
 	return err
 }
 
-// refuseForServices returns the error of a leave that would take a service down, or its data away. The leader of an
-// older version names none.
+// refuseForServices returns the error of a leave that would take a service down, or its data away.
 func (m *member) refuseForServices(ctx context.Context) error {
 	self := m.self.Get()
 	resp, err := m.client.SyncVolumes(ctx, &shoalv1.SyncVolumesRequest{Node: self.NodeID, Needs: true, Leaving: true})

@@ -485,7 +485,7 @@ func (l *Lab) startAgent(n *Node) error {
 		"--hide", l.Dir, "--socket", n.Socket, "--instance", n.Netns}, l.advertise(n), []string{"--containerd", l.containerdAddress()}, l.Args)
 	cmd := exec.Command(l.Binary, args...)
 	cmd.Dir = "/"
-	// A lab never calls a public CA. Older agents ignore the variable, where they would refuse a flag.
+	// A lab never calls a public CA.
 	cmd.Env = slices.Concat(os.Environ(), []string{"SHOAL_DEFAULT_ISSUER=cluster"}, l.Env)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/shoalnet/shoal/api"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/node/doctor"
@@ -17,15 +16,11 @@ import (
 func Backends(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	c := n.Cluster()
 	var services []string
-	level := spec.LevelBackends
 	var found []doctor.Finding
 	for _, s := range c.Services {
 		name := s.GetSpec().GetName()
 		if len(s.GetSpec().GetBackends()) == 0 {
 			continue
-		}
-		if sp, err := api.ToServiceSpec(s.GetSpec()); err == nil {
-			level = max(level, sp.BackendsLevel())
 		}
 		services = append(services, name)
 		if problems := client.BackendProblems(s); len(problems) > 0 {
@@ -43,16 +38,6 @@ func Backends(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	}
 	if len(services) == 0 {
 		return
-	}
-	var old []string
-	for _, x := range c.Nodes {
-		if int(x.Level) < level {
-			old = append(old, x.Name)
-		}
-	}
-	if len(old) > 0 {
-		found = append(found, doctor.Warn(fmt.Sprintf("the older Shoal on %s refuses connections to the backends of %s",
-			spec.Few(old), spec.Few(services)), "upgrade Shoal on "+spec.Few(old)))
 	}
 	if len(found) == 0 {
 		found = append(found, doctor.OK("the backends of "+spec.Few(services)+" are up"))

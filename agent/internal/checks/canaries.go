@@ -9,7 +9,6 @@ import (
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/node/doctor"
-	"github.com/shoalnet/shoal/spec"
 )
 
 // forgottenCanary is the age at which a canary that waits for a person is worth a warning.
@@ -17,21 +16,15 @@ const forgottenCanary = 24 * time.Hour
 
 // Canaries checks that the canaries have their replicas and their shares. It says nothing if there is none.
 func Canaries(_ context.Context, n *doctor.Node, r *doctor.Report) {
-	c := n.Cluster()
-	for _, s := range c.Services {
+	for _, s := range n.Cluster().Services {
 		if client.ActiveCanary(s) != nil {
-			r.Add("canaries", canaryFinding(s, c.Nodes))
+			r.Add("canaries", canaryFinding(s))
 		}
 	}
 }
 
-func canaryFinding(s *shoalv1.Service, nodes []*shoalv1.NodeInfo) doctor.Finding {
+func canaryFinding(s *shoalv1.Service) doctor.Finding {
 	c, name, line := s.Canary, s.GetSpec().GetName(), client.CanaryLine(s)
-	for _, n := range nodes {
-		if n.Status == spec.NodeReady && n.Level < spec.LevelCanary {
-			return doctor.Warn(line+", but the older Shoal on "+n.Name+" ignores the share", "upgrade Shoal on "+n.Name)
-		}
-	}
 	if f := client.WithoutWeights(s); f != nil {
 		return doctor.Warn(line+", but "+f.Node+" ignores the share", f.Message)
 	}

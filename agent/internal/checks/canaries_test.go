@@ -11,18 +11,16 @@ import (
 )
 
 func TestCanaryFinding(t *testing.T) {
-	for want, change := range map[string]func(*shoalv1.Canary, *shoalv1.NodeInfo){
-		"canary 1/1 running, with 10%": func(*shoalv1.Canary, *shoalv1.NodeInfo) {},
-		"older Shoal on node2":         func(_ *shoalv1.Canary, n *shoalv1.NodeInfo) { n.Level-- },
-		"svc ps web":                   func(c *shoalv1.Canary, _ *shoalv1.NodeInfo) { c.Running = 0 },
-		"more than a day":              func(c *shoalv1.Canary, _ *shoalv1.NodeInfo) { c.StartedAtMs = 1 },
+	for want, change := range map[string]func(*shoalv1.Canary){
+		"canary 1/1 running, with 10%": func(*shoalv1.Canary) {},
+		"svc ps web":                   func(c *shoalv1.Canary) { c.Running = 0 },
+		"more than a day":              func(c *shoalv1.Canary) { c.StartedAtMs = 1 },
 	} {
 		c := &shoalv1.Canary{State: spec.CanaryRunning, Percent: 10, Target: 10, Desired: 1, Running: 1,
 			StartedAtMs: time.Now().UnixMilli()}
-		n := &shoalv1.NodeInfo{Name: "node2", Status: spec.NodeReady, Level: spec.LevelCanary}
-		change(c, n)
+		change(c)
 		s := &shoalv1.Service{Spec: &shoalv1.ServiceSpec{Name: "web"}, Canary: c}
-		if got := fmt.Sprintf("%+v", canaryFinding(s, []*shoalv1.NodeInfo{n})); !strings.Contains(got, want) {
+		if got := fmt.Sprintf("%+v", canaryFinding(s)); !strings.Contains(got, want) {
 			t.Errorf("%s, want %q", got, want)
 		}
 	}

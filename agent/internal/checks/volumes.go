@@ -1,14 +1,11 @@
 package checks
 
 import (
-	"cmp"
 	"context"
 
-	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -33,7 +30,7 @@ func volumeFindings(o *doctor.Cluster) []doctor.Finding {
 	}
 	var out []doctor.Finding
 	for _, w := range o.Volumes.Warnings {
-		if w.Kind != spec.VolumeWaits || !told[replicaOf(w)] {
+		if w.Kind != spec.VolumeWaits || !told[replica{w.Service, int(w.Slot)}] {
 			out = append(out, doctor.Warn(w.Message, w.Hint))
 		}
 	}
@@ -47,9 +44,4 @@ func volumeFindings(o *doctor.Cluster) []doctor.Finding {
 type replica struct {
 	service string // name
 	slot    int
-}
-
-// replicaOf returns the replica that a warning is about. Its slot is 0 if there is none.
-func replicaOf(w *shoalv1.VolumeWarning) replica {
-	return replica{w.Service, cmp.Or(int(w.Slot), oldtext.Slot(w.Service, w.Message))}
 }

@@ -14,8 +14,8 @@ import (
 // TestVolumesLeavesOutWhatServicesHas: a replica that waits for its data is named once, also if its task and the
 // managers' warning give the cause in different words.
 func TestVolumesLeavesOutWhatServicesHas(t *testing.T) {
-	warning := func(kind, message string) *shoalv1.VolumeWarning {
-		return &shoalv1.VolumeWarning{Kind: kind, Service: "db", Message: message}
+	warning := func(kind string, slot int32, message string) *shoalv1.VolumeWarning {
+		return &shoalv1.VolumeWarning{Kind: kind, Service: "db", Slot: slot, Message: message}
 	}
 	status := &shoalv1.TaskStatus{
 		State:   spec.TaskPending.String(),
@@ -27,9 +27,9 @@ func TestVolumesLeavesOutWhatServicesHas(t *testing.T) {
 		Services: []*shoalv1.Service{{Id: "s", Spec: &shoalv1.ServiceSpec{Name: "db", Replicas: 12}}},
 		Tasks:    []*shoalv1.Task{{Service: "s", Slot: 1, Desired: spec.DesiredRunning, Status: status}},
 		Volumes: &shoalv1.ListVolumesResponse{Tracked: true, Warnings: []*shoalv1.VolumeWarning{
-			warning(spec.VolumeWaits, "replica db.1 waits for its data: n2 is down"),
-			warning(spec.VolumeWaits, "replica db.12 waits for its data: n3 is down"),
-			warning(spec.VolumeStays, "replica db.1 stays with its data"),
+			warning(spec.VolumeWaits, 1, "replica db.1 waits for its data: n2 is down"),
+			warning(spec.VolumeWaits, 12, "replica db.12 waits for its data: n3 is down"),
+			warning(spec.VolumeStays, 1, "replica db.1 stays with its data"),
 		}},
 	}
 	node := &doctor.Node{Cluster: func() *doctor.Cluster { return cluster }}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/wake"
@@ -116,11 +115,9 @@ func (v *Verifier) Run(ctx context.Context) {
 
 func (v *Verifier) askClaims(ctx context.Context, eps []spec.Endpoint) (no map[uint32]bool, err error) {
 	req := &shoalv1.CheckEndpointsRequest{Node: v.cfg.Node}
-	a := v.cfg.Assignment()
-	knows := a != nil && a.Level >= levels.Engines // older leaders refuse the field
 	for _, e := range eps {
 		x := &shoalv1.CheckEndpointsRequest_Claim{Node: e.Node, Task: e.Task, TaskName: e.TaskName, Service: e.Service, Network: e.Network, Aliases: e.Aliases}
-		x.Tenure, x.NotByWorker = e.Tenure, knows && !e.ByWorker
+		x.Tenure, x.NotByWorker = e.Tenure, !e.ByWorker
 		for _, a := range e.Addrs {
 			x.Addrs = append(x.Addrs, a.String())
 		}

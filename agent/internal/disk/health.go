@@ -10,17 +10,14 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/diskwatch"
-	"github.com/shoalnet/shoal/internal/base/levels"
-	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // Health tells the managers and the node's tasks what a diskwatch.Watch finds, and names other nodes' disks in doctor.
 type Health struct {
-	Watch      *diskwatch.Watch
-	Assignment func() *assignment.Assignment
-	Changed    func() // is called when the managers should get a report
+	Watch   *diskwatch.Watch
+	Changed func() // is called when the managers should get a report
 	// Stalls is called again and again while the disk stalls, with the text of that fault.
 	Stalls func(ctx context.Context, fault string)
 	Log    *slog.Logger
@@ -58,9 +55,7 @@ func (h Health) Run(ctx context.Context) {
 
 // Report adds the disk's fault to a report.
 func (h Health) Report(req *shoalv1.ReportRequest) {
-	if h.Assignment().ClusterLevel() >= levels.Disks {
-		req.DiskFault = h.Watch.Fault().Text
-	}
+	req.DiskFault = h.Watch.Fault().Text
 }
 
 // Check names the other nodes whose disks fail. The page leaves that out, because it asks every node.

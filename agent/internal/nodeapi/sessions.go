@@ -19,8 +19,7 @@ type sessions struct {
 	procs map[string]*runtime.Process
 }
 
-// add keeps a session until done is called. One without an ID, of an older client, gets its
-// signals by its stream.
+// add keeps a session until done is called. One without an ID gets its signals by its stream.
 func (s *sessions) add(id string, p runtime.Process) (done func()) {
 	if id == "" {
 		return func() {}

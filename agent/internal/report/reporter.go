@@ -201,7 +201,7 @@ func (r *Reporter) report(ctx context.Context, node Node, wanted bool) error {
 	req.Applied, req.Halting = r.follows, r.halting
 	// Who sends requests to a node that is ready finds its published ports there.
 	req.Wiring = r.follows == 0 && time.Since(r.began) < wireWait
-	r.keepNews(sent, a)
+	r.keepNews(sent)
 	if a.ClusterLevel() < levels.V1_2 {
 		storage = nil
 	}
@@ -261,26 +261,11 @@ func (r *Reporter) describe() *shoalv1.ReportRequest {
 	}
 }
 
-// keepNews removes from statuses what the leader has already, and what the cluster's level doesn't allow. r.mu is
-// held.
-func (r *Reporter) keepNews(statuses map[string]spec.TaskStatus, a *assignment.Assignment) {
+// keepNews removes from statuses what the leader has already. r.mu is held.
+func (r *Reporter) keepNews(statuses map[string]spec.TaskStatus) {
 	for id := range r.acked {
 		if _, ok := statuses[id]; !ok {
 			delete(r.acked, id)
-		}
-	}
-	if a.ClusterLevel() < levels.Inferred {
-		for id, st := range statuses {
-			st.Inferred = false
-			statuses[id] = st
-		}
-	}
-	if a == nil || a.Level < levels.Health {
-		for id, st := range statuses {
-			if st.Health = ""; a == nil || a.Level < levels.Updates {
-				st.Listened = false
-			}
-			statuses[id] = st
 		}
 	}
 	maps.DeleteFunc(statuses, func(id string, st spec.TaskStatus) bool { return r.acked[id] == st || st.At == 0 })

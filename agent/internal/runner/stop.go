@@ -6,12 +6,12 @@ import (
 	"errors"
 	"log/slog"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -98,12 +98,28 @@ func endCause(st runtime.Status) spec.Cause {
 	return cmp.Or(errCause(st), cause.New(cause.Exited, cause.ExitCode, strconv.Itoa(st.ExitCode)))
 }
 
-// errCause returns the cause of st.Err. A shim outlives the upgrade of its agent, and an older one gives no code.
+// errCause returns the cause of st.Err, which a runtime may give without a code.
 func errCause(st runtime.Status) spec.Cause {
-	if st.Cause == noCause {
-		return oldtext.Task(noCause, st.Err)
+	switch {
+	case st.Cause != noCause:
+		return cause.With(st.Cause, cause.Detail, st.Err)
+	case st.Err == "":
+		return noCause
+	case st.Err == spec.NeverStarted:
+		return cause.New(cause.NeverStarted)
 	}
-	return cause.With(st.Cause, cause.Detail, st.Err)
+	return cause.New(shimCode(st.Err), cause.Detail, st.Err)
+}
+
+// shimCode returns the code of a shim's error. A shim outlives upgrades, and those of the first releases give only words.
+func shimCode(text string) string {
+	switch {
+	case strings.HasPrefix(text, "exec "):
+		return cause.CantStart
+	case strings.Contains(text, "out of memory"):
+		return cause.OutOfMemory
+	}
+	return cause.Other
 }
 
 // release takes the task off the network and tells the managers that its

@@ -31,7 +31,7 @@ func Bring(
 	err = errors.New("no manager is known")
 	for _, m := range managers { // one of them leads
 		var resp *shoalv1.AdoptResponse
-		if resp, err = adopt(ctx, m, &shoalv1.AdoptRequest{Node: node, Networks: nets, Tasks: tasks}); err == nil {
+		if resp, err = m.Adopt(ctx, &shoalv1.AdoptRequest{Node: node, Networks: nets, Tasks: tasks}); err == nil {
 			return toTasks(resp.Tasks)
 		}
 		if connect.CodeOf(err) != connect.CodeUnavailable {
@@ -62,28 +62,6 @@ func keepToBridge(tasks []*shoalv1.Task, nets []*shoalv1.Network, node string) {
 			return !slices.ContainsFunc(nets, func(n *shoalv1.Network) bool { return n.GetId() == a.GetNetwork() })
 		})
 	}
-}
-
-// adopt repeats a request without the fields that a leader below levels.BareSubnets or levels.Engines refuses.
-func adopt(ctx context.Context, m rpc.ControlClient, r *shoalv1.AdoptRequest) (*shoalv1.AdoptResponse, error) {
-	resp, err := m.Adopt(ctx, r)
-	bare := func(n *shoalv1.Network) bool { return len(n.GetAsked().GetBareSubnets()) > 0 }
-	if connect.CodeOf(err) == connect.CodeFailedPrecondition && slices.ContainsFunc(r.GetNetworks(), bare) {
-		for _, n := range r.GetNetworks() {
-			if bare(n) {
-				n.Asked.BareSubnets = nil
-			}
-		}
-		resp, err = m.Adopt(ctx, r)
-	}
-	asked := func(n *shoalv1.Network) bool { return n.GetAsked() != nil }
-	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !slices.ContainsFunc(r.GetNetworks(), asked) {
-		return resp, err
-	}
-	for _, n := range r.GetNetworks() {
-		n.Asked = nil
-	}
-	return m.Adopt(ctx, r)
 }
 
 func toTasks(wire []*shoalv1.Task) (out []spec.Task, _ error) {

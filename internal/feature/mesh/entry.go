@@ -84,7 +84,7 @@ func (e *Engine) checkEntry(now time.Time) {
 // conclude ends a measurement in which no probe has arrived.
 func (x *entry) conclude(now time.Time) {
 	switch x.round = 0; {
-	case x.probes == 0 && x.answers > 0: // their version sends none
+	case x.probes == 0 && x.answers > 0: // none of them could send one
 		x.reached(now)
 	case x.probes < probeRounds/2:
 	case x.verdict == Reached && !x.doubted:

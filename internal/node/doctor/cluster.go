@@ -48,7 +48,7 @@ func AskLeader(ctx context.Context, leader rpc.ControlClient, node string, full 
 	if full {
 		err = c.list(ctx, leader)
 	}
-	// Other errors are refusals: of a worker, or by an older leader.
+	// Other errors are refusals, which a worker gets.
 	if code := connect.CodeOf(err); code == connect.CodeDeadlineExceeded || code == connect.CodeUnavailable {
 		c.Unlisted = err
 	}

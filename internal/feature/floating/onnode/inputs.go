@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/floating/election"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/model/distance"
@@ -51,7 +52,7 @@ func (k *Keeper) assess() {
 	in := k.inputs
 	nodes := 0
 	for i := range in.assigned.Nodes {
-		if n := &in.assigned.Nodes[i]; n.Level >= spec.LevelAddresses && n.Status != spec.NodeDown {
+		if in.assigned.Nodes[i].Status != spec.NodeDown {
 			nodes++
 		}
 	}
@@ -71,7 +72,7 @@ func (k *Keeper) assess() {
 			a.barred = "its agent has no --address-command"
 		default:
 			n := *self
-			n.Level = max(n.Level, spec.LevelAddresses) // the managers may not know yet of an upgrade
+			n.Level = levels.Current // the managers may not know yet of an upgrade
 			a.barred = a.Bars(n)
 		}
 		a.in.Barred = a.barred != ""

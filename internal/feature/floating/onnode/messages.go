@@ -145,7 +145,7 @@ func (k *Keeper) send(to audience, b batch) {
 		return
 	}
 	for i := range k.inputs.assigned.Nodes {
-		if n := &k.inputs.assigned.Nodes[i]; n.Level >= spec.LevelAddresses && !slices.Contains(speakers, n.ID) {
+		if n := &k.inputs.assigned.Nodes[i]; !slices.Contains(speakers, n.ID) {
 			send(n)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"connectrpc.com/connect"
-
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 )
 
@@ -27,12 +25,8 @@ func (k *Keeper) Needs(ctx context.Context, keys []string) (Needs, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
 	req := &shoalv1.CheckImagesRequest{Node: k.cfg.Node, Keys: keys}
-	var answer *shoalv1.CheckImagesResponse
-	switch resp, err := k.cfg.Managers.CheckImages(ctx, req); {
-	case err == nil:
-		answer = resp
-	case connect.CodeOf(err) == connect.CodeUnimplemented: // by an older leader
-	default:
+	answer, err := k.cfg.Managers.CheckImages(ctx, req)
+	if err != nil {
 		answer = k.cfg.CheckAlone(req)
 		if answer == nil {
 			k.cfg.Log.Debug("can't ask the managers which images services need", "error", err)

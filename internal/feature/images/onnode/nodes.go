@@ -18,9 +18,6 @@ import (
 // FindImage implements runtime.ImageNodes.
 func (k *Keeper) FindImage(ctx context.Context, image string) (runtime.ImageSource, error) {
 	f, err := k.cfg.Managers.FindImage(ctx, &shoalv1.FindImageRequest{Node: k.cfg.Node, Image: image})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return runtime.ImageSource{}, nil // by an older leader
-	}
 	if err != nil {
 		return runtime.ImageSource{}, err
 	}

@@ -69,23 +69,3 @@ func diversionFindings(all []mesh.Diversion) (out []doctor.Finding) {
 
 // enoughRelays is how many relays a cluster needs to outlive one.
 const enoughRelays = 2
-
-// isolationFindings names the nodes that are too old to keep their tasks from the programs of other hosts.
-func isolationFindings(node *doctor.Node) []doctor.Finding {
-	a := node.Assignment()
-	if !a.Known() || len(a.Nodes) < 2 {
-		return nil
-	}
-	var old []string
-	for i := range a.Nodes {
-		if a.Nodes[i].Level < spec.LevelIsolation {
-			old = append(old, a.Nodes[i].Name)
-		}
-	}
-	if len(old) == 0 {
-		return nil
-	}
-	return []doctor.Finding{doctor.Warn(
-		"the tasks of "+spec.Few(old)+" reach all programs of this host through the mesh, also behind its firewall or NAT",
-		"upgrade Shoal on "+spec.Few(old))}
-}

@@ -179,7 +179,6 @@ func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
 		r.Add("mesh", doctor.OK(n.Text()))
 		r.Add("mesh", n.entryFindings()...)
 		r.Add("mesh", diversionFindings(report.Diversions)...)
-		r.Add("mesh", isolationFindings(node)...)
 	}
 	n.mu.Lock()
 	searching := slices.ContainsFunc(n.report.Ways, func(w mesh.Way) bool { return w.Kind == mesh.None && w.Why == mesh.Searching })

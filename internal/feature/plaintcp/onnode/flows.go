@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -92,7 +91,7 @@ func (p *Part) admit(ctx context.Context, b plaintcp.Busy) *flow {
 		return nil
 	}
 	i := slices.IndexFunc(p.view.Peers, func(n spec.Peer) bool { return n.Number == b.Node })
-	if i < 0 || !p.allows(b.Flow, p.view.Peers[i]) || !p.knows(p.view.Peers[i]) {
+	if i < 0 || !p.allows(b.Flow, p.view.Peers[i]) {
 		return nil
 	}
 	if len(p.all) >= plaintcp.MaxConns {
@@ -127,12 +126,6 @@ func (p *Part) follow(c *flow, s plaintcp.Status) {
 		delete(p.flows, c.Flow)
 	}
 	c.spare, c.outside = s.Spare, p.isOutside(now)
-}
-
-// knows reports whether a node's version has plain TCP.
-func (p *Part) knows(n spec.Peer) bool {
-	node := p.cfg.Assignment().Node(n.ID)
-	return node != nil && node.Level >= levels.PlainTCP
 }
 
 // pairWith returns what is known of the path to a node. p.mu is held.

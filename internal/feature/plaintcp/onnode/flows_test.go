@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/plaintcp"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/plane/dataplane"
@@ -20,14 +19,14 @@ type freeKernel struct{ plaintcp.Kernel }
 
 func (freeKernel) Obstacle() string { return "" }
 
-// middle returns the part of node 2. Nodes 1 and 3 know plain TCP, and node 4 is older.
+// middle returns the part of node 2, between the nodes 1 and 3.
 func middle() (*Part, *spec.View) {
 	a := &assignment.Assignment{Assignment: dataplane.Assignment{Index: 1}, PlainTCP: true}
 	v := &spec.View{Self: "2", Networks: []spec.Network{{ID: "app", Driver: spec.DriverOverlay}},
 		Underlay: spec.Underlay{Addr: netip.MustParseAddr("192.0.2.2"), VXLANPort: 4789}}
-	for i, id := range []string{"1", "2", "3", "4"} {
+	for i, id := range []string{"1", "2", "3"} {
 		v.Peers = append(v.Peers, spec.Peer{ID: id, Number: i + 1})
-		a.Nodes = append(a.Nodes, spec.Node{ID: id, Level: levels.PlainTCP - i/3})
+		a.Nodes = append(a.Nodes, spec.Node{ID: id})
 	}
 	p := New(Config{Kernel: freeKernel{}, Assignment: func() *assignment.Assignment { return a }, Log: slog.New(slog.DiscardHandler)})
 	p.Follow(v)
@@ -56,7 +55,6 @@ func TestWhoGetsAnOuterConnection(t *testing.T) {
 			name      string
 			got, want int
 		}{
-			{"to an older node", admitted(4, 0, 1, true), 0},
 			{"to an unknown node", admitted(9, 0, 1, true), 0},
 			{"of many new ones", admitted(1, 0, 400, false), budgetSize},
 			{"of those, when they last", admitted(1, 0, 400, true), 400 - budgetSize},

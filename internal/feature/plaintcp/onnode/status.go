@@ -132,7 +132,7 @@ func (p *Part) Way(netns, node string) string {
 		return ""
 	}
 	i := slices.IndexFunc(p.view.Peers, func(n spec.Peer) bool { return n.Name == node })
-	if i < 0 || !p.knows(p.view.Peers[i]) {
+	if i < 0 {
 		return ""
 	}
 	id := p.view.Peers[i].ID
@@ -161,7 +161,7 @@ func (p *Part) Check(ctx context.Context, n *doctor.Node, r *doctor.Report) {
 	}
 	v, at := p.place()
 	peers := slices.DeleteFunc(slices.Clone(v.Peers), func(o spec.Peer) bool {
-		return o.ID == v.Self || o.Liveness != spec.PeerAlive || o.Dark || !p.knows(o)
+		return o.ID == v.Self || o.Liveness != spec.PeerAlive || o.Dark
 	})
 	peers = peers[:min(len(peers), checkedNodes)]
 	errs := make([]error, len(peers))

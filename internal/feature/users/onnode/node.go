@@ -118,7 +118,7 @@ func (c checker) started(a access.Actor, procedure string, request proto.Message
 	if !audited {
 		return spec.AuditEntry{}
 	}
-	if e.User == "" { // it came through an older manager
+	if e.User == "" { // the caller gave no name
 		e.User = "unix:unknown"
 	}
 	if c.find != nil {
