@@ -189,7 +189,7 @@ func (w world) Break(o overlay.Object) bool {
 	case overlay.Filter:
 		run(w.t, "ip netns exec %s nft delete table inet %s", ns, overlay.FilterTable)
 	case overlay.Redirect:
-		run(w.t, "ip netns exec %s nft flush chain ip %s output", ns, overlay.TaskTable)
+		run(w.t, "ip netns exec %s nft flush table ip %s", ns, overlay.TaskTable)
 	case overlay.Guard:
 		set := "guard"
 		if o.Addr.Is6() {

@@ -35,7 +35,8 @@ var mutations = []mutation{
 	"nft flush ruleset", "nft add table inet evil { chain c { type filter hook forward priority 0; policy drop; } ; }", "nft add table ip evil { chain c { type filter hook output priority 0; policy drop; } ; }",
 	"nft add table netdev evil", "nft delete table inet shoal-overlay", "nft add table inet shoal-overlay { flags dormant ; }", "nft insert rule inet shoal-overlay forward drop", "nft flush set inet shoal-overlay guard",
 	"sysctl -qw net.ipv4.ip_forward=0", "sysctl -qw net.ipv4.conf.all.rp_filter=1", "sysctl -qw net.ipv4.conf.DEV.rp_filter=1", "sysctl -qw net.ipv4.conf.DEV.forwarding=0", "sysctl -qw net.ipv6.conf.DEV.disable_ipv6=1",
-	"sysctl -qw net.ipv6.conf.all.disable_ipv6=1", "bridge fdb del FDB", "nft flush chain ip shoal output", "nft add rule ip shoal output drop",
+	"sysctl -qw net.ipv6.conf.all.disable_ipv6=1", "bridge fdb del FDB",
+	"nft flush chain ip shoal name-server", "nft add rule ip shoal name-server drop",
 }
 
 // fingerprint is all that can be seen of a namespace, but for what is another each
