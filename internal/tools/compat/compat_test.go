@@ -144,7 +144,12 @@ func TestExceptionsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range accepted() {
-		if name, _, _ := strings.Cut(e, ":"); !strings.Contains(string(page), "`"+name+"`") {
+		name, _, whole := strings.Cut(e, ":")
+		want := "`" + name
+		if whole {
+			want += "`"
+		}
+		if !strings.Contains(string(page), want) {
 			t.Errorf("CHANGELOG.md doesn't list %s", name)
 		}
 	}
