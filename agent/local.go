@@ -24,7 +24,7 @@ type localAPI struct{ *Agent }
 
 // Info tells who this node is.
 func (a *localAPI) Info(ctx context.Context, _ *shoalv1.InfoRequest) (*shoalv1.InfoResponse, error) {
-	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level, LevelBrings: state.Levels[state.Level]}
+	resp := &shoalv1.InfoResponse{Version: a.cfg.Version, DataPath: a.cfg.VIP.Name(), DataPathReason: a.cfg.VIPReason, FastPath: a.cfg.FastPath != nil, FastPathReason: fastpath.Reason(a.cfg.FastPath, a.cfg.FastPathReason), DataDir: a.cfg.DataDir, Level: state.Level}
 	resp.ContainersOk, resp.Containers = imagesnode.Health(ctx, a.cfg.Images)
 	resp.Limits, resp.Machine = cgroup.Supported().String(), machine.Describe()
 	if m := a.current(); m != nil {

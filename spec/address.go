@@ -14,9 +14,6 @@ import (
 	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// LevelAddresses is the feature level of nodes that know floating addresses.
-const LevelAddresses = levels.Addresses
-
 // The ways in which a floating address is made known to the network around the cluster.
 const (
 	AnnounceARP     = "arp"     // one node has it, and answers ARP and NDP
@@ -72,8 +69,8 @@ func (a Address) Allows(n Node) bool { return a.Bars(n) == "" }
 // Bars returns why the managers don't let a node hold the address, or "" if they do.
 func (a Address) Bars(n Node) string {
 	switch {
-	case n.Level < LevelAddresses:
-		return fmt.Sprintf("its shoal has feature level %d, and floating addresses need %d", n.Level, LevelAddresses)
+	case n.Level < levels.V0_3:
+		return fmt.Sprintf("its shoal has feature level %d, and floating addresses need %d", n.Level, levels.V0_3)
 	case n.Availability == AvailabilityDrain:
 		return "it is drained"
 	}

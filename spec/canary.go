@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // States of a Canary.
@@ -18,9 +16,6 @@ const (
 	CanaryPromoted   = "promoted"
 	CanaryRolledBack = "rolled_back"
 )
-
-// LevelCanary is the feature level of nodes that keep a canary's share.
-const LevelCanary = levels.Canary
 
 // NeedsScheduler is in the fault of a node whose IPVS can't balance a service as asked, and so ignores weights.
 const NeedsScheduler = "its load balancing needs the kernel module"

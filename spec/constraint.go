@@ -71,7 +71,7 @@ func constraintLevel(s string) int {
 		k = strings.TrimSpace(s[:i])
 	}
 	if k == "node.ip" || k != constraintKey(k) && k != "node.hostname" {
-		return levels.Swarm
+		return levels.V0_2
 	}
 	return 0
 }

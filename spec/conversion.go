@@ -2,12 +2,7 @@ package spec
 
 import (
 	"net/netip"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
-
-// LevelConversion is the feature level from which networks and clusters that exist can turn encryption on.
-const LevelConversion = levels.Conversion
 
 // The steps in which a network or a cluster turns encryption on, in order. The managers take a step when all nodes have
 // applied the one before. So nodes that are one step apart still understand each other.

@@ -65,7 +65,7 @@ func (n Network) FarGateways() (out []netip.Addr) {
 // LANLevel returns the feature level that a node needs to put tasks on a network of the LAN.
 func (n Network) LANLevel() int {
 	if len(n.FarGateways()) > 0 {
-		return levels.FarGateways
+		return levels.V1_1
 	}
-	return levels.LAN
+	return levels.V0_4
 }

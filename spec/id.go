@@ -56,7 +56,7 @@ func validateName(kind, name string, most int) error {
 	return nil
 }
 
-// MaxTaskNameLen is the longest name of a standalone task, from [LevelContainers] on. Tools make up such names for
+// MaxTaskNameLen is the longest name of a standalone task, from version 0.3.0 on. Tools make up such names for
 // their containers. Above MaxNameLen a name can't be looked up in DNS.
 const MaxTaskNameLen = 128
 

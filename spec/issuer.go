@@ -68,7 +68,7 @@ type Issuer struct {
 // NeedsLevel returns the feature level that the challenge needs.
 func (i Issuer) NeedsLevel() (int, string) {
 	if i.Challenge == ChallengeTLSALPN {
-		return levels.TLSChallenge, "challenge"
+		return levels.V1_1, "challenge"
 	}
 	return 0, ""
 }

@@ -9,12 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
-
-// LevelLAN is the feature level that brings networks on the LAN.
-const LevelLAN = levels.LAN
 
 // Drivers of networks whose tasks are on the LAN of a node's device, the parent.
 const (

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 // Defaults and bounds of LogConfig. The defaults are 30 MB a task, rather than Docker's
@@ -57,7 +59,7 @@ func (c LogConfig) OnlyFiles() bool {
 // NeedsLevel returns the feature level that the driver needs.
 func (c LogConfig) NeedsLevel() (level int, what string) {
 	if !c.OnlyFiles() {
-		return LevelContainers, "driver " + c.Driver
+		return levels.V0_3, "driver " + c.Driver
 	}
 	return 0, ""
 }

@@ -5,17 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// LevelMesh is the feature level of the mesh.
-const LevelMesh = levels.Mesh
-
-// LevelIsolation is the feature level that can keep tasks from the programs of other hosts in the mesh.
-const LevelIsolation = levels.Isolation
-
-// Whether tasks are kept from the programs of other hosts. A mesh from before LevelIsolation has neither value, and doesn't.
+// Whether tasks are kept from the programs of other hosts. A mesh from before version 1.0.0 has neither value, and doesn't.
 const (
 	IsolationOn  = "on"
 	IsolationOff = "off"

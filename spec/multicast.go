@@ -7,9 +7,6 @@ import (
 	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// LevelMulticast is the feature level from which networks can carry multicast and broadcast.
-const LevelMulticast = levels.Multicast
-
 // Keys of Network.Options.
 const (
 	OptMulticast     = "multicast"      // empty or true: the network carries multicast and broadcast
@@ -61,10 +58,10 @@ func parseMulticast(opts map[string]string) (int, error) {
 // NeedsLevel returns the feature level that the network's driver and options need, because older managers refuse them.
 func (n Network) NeedsLevel() (level int, what string) {
 	if n.OnLAN() {
-		return LevelLAN, "driver " + n.Driver
+		return levels.V0_4, "driver " + n.Driver
 	}
 	if _, ok := n.Options[OptMulticast]; ok {
-		return LevelMulticast, "options." + OptMulticast
+		return levels.V0_4, "options." + OptMulticast
 	}
 	return 0, ""
 }

@@ -3,13 +3,7 @@ package spec
 import (
 	"slices"
 	"strings"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
-
-// LevelTeams is the feature level from which a name means a task's own stack first. It also has quotas, patterns of
-// stacks, credentials, and changes of autolock.
-const LevelTeams = levels.Teams
 
 // NameScope says who resolves a service's names, and which names the service's tasks prefer.
 type NameScope struct {

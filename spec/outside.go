@@ -12,9 +12,6 @@ import (
 	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// LevelBackends is the feature level that brings [ServiceSpec.Backends].
-const LevelBackends = levels.Backends
-
 // Limits of backends outside of the cluster.
 const (
 	MaxBackends     = 32 // of one service
@@ -134,9 +131,9 @@ func (s ServiceSpec) HasBackends() bool { return len(s.Backends) > 0 }
 func (s ServiceSpec) BackendsLevel() int {
 	several := slices.ContainsFunc(s.Backends, func(b string) bool { return strings.Contains(b, ",") })
 	if several || s.BackendCheck != "" || len(s.BackendConstraints) > 0 {
-		return levels.BackendOptions
+		return levels.V1_0
 	}
-	return LevelBackends
+	return levels.V0_4
 }
 
 // HasProgram reports whether the spec has an image or a command.

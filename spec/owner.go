@@ -52,7 +52,7 @@ func (o Owner) String() string {
 // NeedsLevel is the feature level that the kind needs, see [TaskSpec.NeedsLevel].
 func (o Owner) NeedsLevel() (level int, what string) {
 	if o.Kind == OwnerDocker {
-		return levels.Attach, "kind " + OwnerDocker
+		return levels.V0_2, "kind " + OwnerDocker
 	}
 	return 0, ""
 }

@@ -107,7 +107,7 @@ func (p Port) Validate() error {
 func PortsNeedLevel(ports []Port) (level int, what string) {
 	for _, p := range ports {
 		if p.Addr.Is6() {
-			return levels.Policy, "published port at " + p.Addr.String()
+			return levels.V0_2, "published port at " + p.Addr.String()
 		}
 	}
 	return 0, ""

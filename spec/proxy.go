@@ -5,13 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
-	"github.com/shoalnet/shoal/internal/model/routeopt"
 )
-
-// LevelRoutes is the feature level of routes.
-const LevelRoutes = levels.Routes
 
 // maxProxyConstraints is more than anybody needs to choose nodes.
 const maxProxyConstraints = 64
@@ -48,10 +42,7 @@ func (c ClosedPath) Name() string { return c.Host + c.Path }
 
 // RunsOn reports whether a node runs the proxy while the cluster has routes.
 func (p Proxy) RunsOn(n Node) bool {
-	return n.Level >= LevelRoutes && !slices.ContainsFunc(p.Constraints, func(text string) bool {
-		if text == routeopt.NeedsClientCAs {
-			return n.Level < levels.ClientCAs
-		}
+	return !slices.ContainsFunc(p.Constraints, func(text string) bool {
 		c, err := ParseConstraint(text)
 		return err != nil || !c.Match(n)
 	})

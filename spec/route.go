@@ -24,9 +24,6 @@ const (
 	HTTPSPort = 443
 )
 
-// LevelRouteOptions is the feature level of the options of routes.
-const LevelRouteOptions = levels.RouteOptions
-
 // ChallengeDNS has the CA validate a host by a DNS record.
 const ChallengeDNS = "dns"
 
@@ -67,21 +64,21 @@ type Route struct {
 func (r Route) NeedsLevel() (int, string) {
 	switch {
 	case strings.Contains(r.Options, "rewrite-location") && r.options().RewriteLocation:
-		return levels.Locations, "rewrite-location"
+		return levels.V1_1, "rewrite-location"
 	case strings.Contains(r.Options, "pass-preflight") && r.options().PassPreflight:
-		return levels.Preflights, "pass-preflight"
+		return levels.V1_1, "pass-preflight"
 	case strings.Contains(r.Options, "client-ca") && r.options().ClientCAs != nil:
-		return levels.ClientCAs, "client-ca"
+		return levels.V1_1, "client-ca"
 	case strings.Contains(r.Options, "reject-encoded") && r.options().RejectEncoded != nil:
-		return levels.ClientCAs, "reject-encoded"
+		return levels.V1_1, "reject-encoded"
 	case r.Challenge == ChallengeTLSALPN:
-		return levels.TLSChallenge, "challenge"
+		return levels.V1_1, "challenge"
 	case strings.Contains(r.Host, "_"):
-		return levels.Door, "host"
+		return levels.V1_0, "host"
 	case strings.Contains(r.Options, "app-root") && r.options().AppRoot != "":
-		return levels.Door, "app-root"
+		return levels.V1_0, "app-root"
 	case r.Host == anyHost:
-		return LevelRouteOptions, "host"
+		return levels.V0_4, "host"
 	}
 	return 0, ""
 }

@@ -1,10 +1,5 @@
 package spec
 
-import "github.com/shoalnet/shoal/internal/base/levels"
-
-// LevelRules is the feature level from which a service keeps the rules of the version that created it.
-const LevelRules = levels.Rules
-
 // Values of Service.Rules. A service from before feature level 14 has no budget for planned steps, its readers don't
 // follow the data, and its replicas don't wait for files that their node has lost.
 const (

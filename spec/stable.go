@@ -5,12 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
-
-// LevelStableAddresses is the feature level that brings [ServiceSpec.StableAddresses].
-const LevelStableAddresses = levels.StableAddresses
 
 // Values of [ServiceSpec.StableAddresses].
 const (

@@ -88,14 +88,14 @@ func (m Mount) example() Mount {
 // NeedsLevel returns the feature level whose managers take the values of the spec, and which
 // value needs it. What its fields need, their tags say.
 func (s ServiceSpec) NeedsLevel() (level int, what string) {
-	if s.BackendsLevel() > LevelBackends {
+	if s.BackendsLevel() > levels.V0_4 {
 		return s.BackendsLevel(), "a backend with several ports, another check or constraints"
 	}
 	if slices.ContainsFunc(s.Networks, func(a NetworkAttachment) bool { return a.MAC != "" }) {
-		return levels.Surroundings, "a chosen MAC address"
+		return levels.V1_0, "a chosen MAC address"
 	}
 	if s.swarmTemplates() {
-		return levels.Deploy, "a template with join, or with .Task.Slot as text"
+		return levels.V0_3, "a template with join, or with .Task.Slot as text"
 	}
 	if level, what := s.Task.NeedsLevel(); level > 0 {
 		return level, "task." + what
@@ -105,17 +105,17 @@ func (s ServiceSpec) NeedsLevel() (level int, what string) {
 	}
 	for _, m := range s.Task.Mounts {
 		if m.Type == MountVolume && strings.Contains(m.Source, "{{") {
-			return levels.Swarm, "a template in the name of a volume"
+			return levels.V0_2, "a template in the name of a volume"
 		}
 	}
 	if strings.Contains(s.Task.Hostname, "{{") {
 		if t, err := s.sample(); err == nil && strings.Contains(t.Hostname, "_") {
-			return levels.Swarm, "task.hostname: an underscore in " + t.Hostname
+			return levels.V0_2, "task.hostname: an underscore in " + t.Hostname
 		}
 	}
 	for _, c := range s.Constraints {
-		if constraintLevel(c) == 5 {
-			return levels.Swarm, "constraint " + c
+		if constraintLevel(c) > 0 {
+			return levels.V0_2, "constraint " + c
 		}
 	}
 	return 0, ""
@@ -125,18 +125,18 @@ func (s ServiceSpec) NeedsLevel() (level int, what string) {
 func (t TaskSpec) NeedsLevel() (level int, what string) {
 	for _, e := range t.Env {
 		if !strings.Contains(e, "=") {
-			return levels.Swarm, "env: " + e + " without a value"
+			return levels.V0_2, "env: " + e + " without a value"
 		}
 	}
 	if t.Image != "" && t.Health != nil && t.Health.timingsOnly() {
-		return levels.Swarm, "health: timings for the image's check"
+		return levels.V0_2, "health: timings for the image's check"
 	}
 	if strings.Contains(t.Hostname, "_") && !strings.Contains(t.Hostname, "{{") {
-		return levels.Swarm, "hostname: an underscore"
+		return levels.V0_2, "hostname: an underscore"
 	}
 	for _, h := range t.ExtraHosts {
 		if name, _, err := ParseExtraHost(h); err == nil && strings.Contains(name, "_") {
-			return levels.Swarm, "extra_hosts: an underscore in " + name
+			return levels.V0_2, "extra_hosts: an underscore in " + name
 		}
 	}
 	return 0, ""

@@ -3,6 +3,8 @@ package spec
 import (
 	"strings"
 	"testing"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
 func TestTemplates(t *testing.T) {
@@ -149,10 +151,10 @@ func TestUnderscores(t *testing.T) {
 		level int
 	}{
 		{TaskSpec{Hostname: "web-1"}, 0},
-		{TaskSpec{Hostname: "my_web"}, 5},
-		{TaskSpec{Hostname: "{{.Service.Name}}-{{.Task.Slot}}"}, 5},
+		{TaskSpec{Hostname: "my_web"}, levels.V0_2},
+		{TaskSpec{Hostname: "{{.Service.Name}}-{{.Task.Slot}}"}, levels.V0_2},
 		{TaskSpec{Hostname: "h{{.Task.Slot}}"}, 0},
-		{TaskSpec{ExtraHosts: []string{"my_db:192.0.2.1"}}, 5},
+		{TaskSpec{ExtraHosts: []string{"my_db:192.0.2.1"}}, levels.V0_2},
 		{TaskSpec{ExtraHosts: []string{"db:192.0.2.1"}}, 0},
 	} {
 		c.task.Command = []string{"true"}
@@ -172,8 +174,8 @@ func TestSwarmTemplates(t *testing.T) {
 		want  string
 		level int
 	}{
-		`{{join "-" .Service.Name .Task.Slot}}`: {"web-1", 8},
-		`{{if eq .Task.Slot "1"}}first{{end}}`:  {"first", 8},
+		`{{join "-" .Service.Name .Task.Slot}}`: {"web-1", levels.V0_3},
+		`{{if eq .Task.Slot "1"}}first{{end}}`:  {"first", levels.V0_3},
 		`{{if eq .Task.Slot 1}}first{{end}}`:    {"first", 0},
 		`{{join (split "a.b" ".") "-"}}`:        {"a-b", 0},
 	} {

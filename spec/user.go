@@ -8,9 +8,6 @@ import (
 	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// LevelUsers is the feature level that has users, the audit log and read-only APIs.
-const LevelUsers = levels.Users
-
 // Roles of users. Each may do what those before it may.
 const (
 	RoleView   = "view"
@@ -98,10 +95,10 @@ func (u User) NeedsLevel() (int, string) {
 	if slices.ContainsFunc(u.Grants, func(g string) bool {
 		return strings.HasPrefix(strings.ToLower(strings.TrimSpace(g)), GrantManageVolume)
 	}) {
-		return LevelRules, "the grant " + GrantManageVolume
+		return levels.V1_0, "the grant " + GrantManageVolume
 	}
 	if slices.ContainsFunc(u.Stacks, func(stack string) bool { return strings.Contains(stack, "*") }) {
-		return LevelTeams, "a pattern of stacks"
+		return levels.V0_4, "a pattern of stacks"
 	}
 	return 0, ""
 }

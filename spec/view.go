@@ -47,8 +47,6 @@ type Peer struct {
 	Dark bool
 	// Keys are of its WireGuard devices. Not gossiped.
 	Keys PeerKeys
-	// Floats is set if its agent knows floating addresses. Not gossiped.
-	Floats bool
 }
 
 // Routed tells whether there are routes to the peer, and to its endpoints.

@@ -8,10 +8,6 @@ import (
 	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// LevelContainers is the feature level from which containers keep what was posted and have Docker's life cycle, and
-// from which there are volume plugins and log drivers.
-const LevelContainers = levels.Containers
-
 // Limits of volume plugins.
 const (
 	MaxVolumePlugins = 64       // that a node reports
@@ -55,7 +51,7 @@ func ValidateDriverOptions(driver string, opts map[string]string) error {
 // NeedsLevel returns the feature level that the mount's driver needs.
 func (m Mount) NeedsLevel() (level int, what string) {
 	if VolumePlugin(m.Driver) != "" {
-		return LevelContainers, "driver " + m.Driver
+		return levels.V0_3, "driver " + m.Driver
 	}
 	return 0, ""
 }

@@ -6,12 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
-
-// LevelSingleWriter is the feature level that brings [TaskSpec.SingleWriter].
-const LevelSingleWriter = levels.SingleWriter
 
 // Values of [TaskSpec.WriterLease].
 const (

@@ -98,7 +98,7 @@ func ReadSnapshot(b []byte) (SnapshotInfo, *state.State, error) {
 	if want := string(b[len(covered):]); want != hex.EncodeToString(sum[:])+"\n" {
 		return fail("the snapshot is damaged: its checksum is %x instead of %q", sum, want)
 	}
-	st, err := state.Restore(rest[:info.Size])
+	st, err := restoreReleased(rest[:info.Size])
 	if err != nil {
 		return fail("the snapshot can't be used: %w", err)
 	}

@@ -25,7 +25,7 @@ func TestReportsHaveABudget(t *testing.T) {
 	n, w := withWorker(t)
 	hostile := n.as(w.node.ID, spec.RoleWorker)
 	report := func(ctx context.Context, platform string) error {
-		_, err := hostile.Report(ctx, &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: platform})
+		_, err := hostile.Report(ctx, &shoalv1.ReportRequest{Node: w.node.ID, Level: state.Level, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: platform})
 		return err
 	}
 	var kept atomic.Int64
@@ -90,7 +90,7 @@ func TestReportsAreBounded(t *testing.T) {
 		})
 	}
 	long := strings.Repeat("é", 1<<19)
-	r := &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: long, DataPath: long, ContainersWhy: long,
+	r := &shoalv1.ReportRequest{Node: w.node.ID, Level: state.Level, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: long, DataPath: long, ContainersWhy: long,
 		Tasks: map[string]*shoalv1.TaskStatus{"none": {State: "running", Message: long}, "nil": nil}}
 	own := 0
 	n.mgr.fsm.read(func(s *state.State) {
@@ -138,7 +138,7 @@ func TestReportsDontBringANodeBack(t *testing.T) {
 	for i := range 8 {
 		wg.Go(func() {
 			for k := 0; !removed.Load(); k++ {
-				r := &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: fmt.Sprint(i, k)}
+				r := &shoalv1.ReportRequest{Node: w.node.ID, Level: state.Level, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Platform: fmt.Sprint(i, k)}
 				if _, err := worker.Report(t.Context(), r); err == nil {
 					kept.Add(1)
 				}

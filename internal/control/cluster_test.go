@@ -103,7 +103,8 @@ func (n *simNode) as(id, role string) rpc.ControlClient {
 // newNode makes a node that is not started.
 func newNode(t *testing.T, name, role string) *simNode {
 	n := &simNode{t: t, dir: t.TempDir(), tune: testTuning, log: slog.New(slog.DiscardHandler), root: testRoot,
-		node: spec.Node{ID: spec.NewID(), Name: name, Role: role, Availability: spec.AvailabilityActive, Addr: netip.MustParseAddr("127.0.0.1"), GossipPort: 7946}}
+		node: spec.Node{ID: spec.NewID(), Name: name, Role: role, Availability: spec.AvailabilityActive, Addr: netip.MustParseAddr("127.0.0.1"), GossipPort: 7946,
+			Level: state.Level}}
 	t.Cleanup(n.stop)
 	return n
 }
@@ -226,9 +227,16 @@ var testCluster = state.Cluster{ID: "testcluster1", Pools: []netip.Prefix{netip.
 // newCluster starts a cluster of so many managers; all know each other.
 func newCluster(t *testing.T, managers int) []*simNode {
 	t.Helper()
+	return newClusterAt(t, state.Level, managers)
+}
+
+// newClusterAt is newCluster for managers that say they have a level.
+func newClusterAt(t *testing.T, level, managers int) []*simNode {
+	t.Helper()
 	var all []*simNode
 	for i := range managers {
 		n := newNode(t, fmt.Sprintf("node%d", i+1), spec.RoleManager)
+		n.node.Level = level
 		n.start()
 		all = append(all, n)
 	}

@@ -3,7 +3,6 @@ package control
 import (
 	"net/netip"
 
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/control/internal/trust"
@@ -60,10 +59,6 @@ func (m *Manager) OuterAddrs() []netip.Addr {
 	m.fsm.read(func(st *state.State) { users = st.Users() })
 	return usersleader.OuterAddrs(users)
 }
-
-// WithoutDataHeader is set in ListBlobs requests to get secrets and configs without their
-// data, which can be 1 MB each. Older managers send the data anyway.
-const WithoutDataHeader = api.WithoutDataHeader
 
 // NewTrust makes the authority of a new cluster.
 func NewTrust(cluster string) (*state.Trust, *peer.Root, error) { return trust.Create(cluster) }

@@ -203,10 +203,10 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	r.Header.Del(leader.RequestHeader)
 	changes := calls.Changes(r.URL.Path)
-	if changes && r.Header.Get(peer.OnceHeader) == "" { // an older client sends none
+	if changes && r.Header.Get(peer.OnceHeader) == "" { // a program that uses Connect directly sends none
 		r.Header.Set(peer.OnceHeader, rand.Text())
 	}
-	if calls.Of(r.URL.Path).Has(calls.Creates) || changes && m != nil && m.host.Level() >= calls.OnceLevel {
+	if calls.Of(r.URL.Path).Has(calls.Creates) || changes && m != nil {
 		r.Header.Set(leader.RequestHeader, spec.NewID())
 	}
 	start := time.Now()
@@ -226,7 +226,6 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			// It lost its office in between, and did nothing, or nothing that can't be done again.
 			if lw.open {
 				open = errors.New("this manager lost leadership while processing the request")
-				r.Header.Set(peer.RepeatedHeader, "1")
 			}
 			clear(w.Header())
 		}
@@ -245,7 +244,6 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			var lost *lostError
 			if last = err; errors.As(err, &lost) {
 				open = err
-				r.Header.Set(peer.RepeatedHeader, "1")
 			}
 			f.forget(addr)
 			named = time.Now()
@@ -438,7 +436,7 @@ func (f *Forwarder) olderLeader(path, addr string) error {
 	var level int
 	var behind state.Laggards
 	if m, _ := f.local(); m != nil {
-		m.fsm.read(func(s *state.State) { level, behind = s.Level(), s.Behind(state.Level, nil) })
+		m.fsm.read(func(s *state.State) { level, behind = s.Level(), s.Behind(state.Level) })
 	}
 	err := fmt.Errorf("the leader at %s runs an older version, which doesn't support %s: upgrade Shoal there ('shoal node ls -o wide' shows the versions)", addr, what)
 	if len(behind) > 0 {

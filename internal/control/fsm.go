@@ -26,7 +26,6 @@ type fsm struct {
 	log    *slog.Logger
 	events eventlog.Log
 
-	created leader.Creations
 	logins  loginNews
 	times   leader.LogTime
 	residue residue
@@ -46,7 +45,7 @@ type fsm struct {
 }
 
 func newFSM(log *slog.Logger) *fsm {
-	return &fsm{log: log, created: leader.NewCreations(), logins: loginNews{changed: make(leader.Bell)}, st: state.New(),
+	return &fsm{log: log, logins: loginNews{changed: make(leader.Bell)}, st: state.New(),
 		changed: make(leader.Bell), listed: make(leader.Bell), assigned: map[string]leader.Bell{}}
 }
 
@@ -120,6 +119,9 @@ type StuckError struct {
 }
 
 func (e *StuckError) Error() string {
+	if _, unreleased := errors.AsType[unreleasedError](e.Err); unreleased {
+		return fmt.Sprintf("this manager applies no changes and can't lead, because entry %d of the Raft log %v", e.Index, e.Err)
+	}
 	if e.Index == 0 {
 		return fmt.Sprintf("this manager can't read the Raft snapshot of a newer version (%v), so it applies no changes and can't lead: upgrade Shoal on this node", e.Err)
 	}
@@ -150,6 +152,9 @@ func (f *fsm) standing() error {
 // skip it would let the managers' states part without a word.
 func (f *fsm) Apply(l *raft.Log) any {
 	cmd, err := state.Decode(l.Data)
+	if err == nil {
+		err = checkReleased(cmd.Rules)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stuck == nil && err != nil {
@@ -161,7 +166,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	f.residue.note(cmd.Confidential(), l.Index)
 	r := f.st.Apply(l.Index, cmd)
-	f.created.Note(cmd, r)
+	if cmd.RaiseLevel != nil && r.Err == nil {
+		f.residue.doubt() // for a snapshot, after which no start replays the entries of older releases
+	}
 	f.times.Applied(cmd, l.AppendedAt)
 	f.noteRoles(f.st.Effect().Listed)
 	at := l.AppendedAt
@@ -202,7 +209,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("read snapshot of the cluster state: %w", err)
 	}
-	st, err := state.Restore(b)
+	st, err := restoreReleased(b)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if errors.Is(err, state.ErrLevel) {

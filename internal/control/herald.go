@@ -15,7 +15,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// leaderHeader has a new leader's control address, in its request for peer.LeaderPath. Older agents ignore it.
+// leaderHeader has a new leader's control address, in its request for peer.LeaderPath.
 const leaderHeader = "Shoal-Leader"
 
 const (

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/state"
@@ -100,7 +101,7 @@ func TestLearner(t *testing.T) {
 	a := firstManager(t)
 	fill(t, a, 0, 3)
 	list := &shoalv1.ListBlobsRequest{Kind: string(spec.KindConfig)}
-	if got, err := a.ctl.ListBlobs(rpc.WithHeader(testCtx(t), WithoutDataHeader, "1"), list); err != nil || len(got.Blobs) != 3 || proto.Size(got) > 1000 {
+	if got, err := a.ctl.ListBlobs(rpc.WithHeader(testCtx(t), api.WithoutDataHeader, "1"), list); err != nil || len(got.Blobs) != 3 || proto.Size(got) > 1000 {
 		t.Errorf("a list without data: %d bytes, %v", proto.Size(got), err)
 	}
 	b := currentNode(t, "node2")

@@ -3,12 +3,13 @@ package control
 import (
 	"context"
 	"fmt"
-	"maps"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/rpcerr"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -19,10 +20,18 @@ import (
 // levelKeeper raises the cluster's feature level, and keeps out of the log what needs a higher one.
 type levelKeeper struct {
 	h    *leader.Host
-	wake chan<- struct{} // has raise called
+	wake chan struct{} // has raise called
+	// patience is how long a new leader below levels.Lowest lets callers retry, while it waits for the managers' reports.
+	patience time.Duration
 
 	mu sync.Mutex
-	of map[string]int // by node: feature level of its build
+	of map[string]build // by node, as it has reported to this leader
+}
+
+// build is the Shoal that a node runs.
+type build struct {
+	level   int
+	version string
 }
 
 var _ interface {
@@ -34,42 +43,39 @@ var _ interface {
 func (l *levelKeeper) Begin(uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.of = map[string]int{}
+	l.of = map[string]build{}
 }
 
-// Hear notes the feature level of a node's build.
+// Hear notes a node's build.
 func (l *levelKeeper) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if level := int(r.GetLevel()); l.of[n.ID] != level {
-		l.of[n.ID] = level
+	if now := (build{int(r.GetLevel()), r.GetBuild()}); l.of[n.ID] != now {
+		l.of[n.ID] = now
 		leader.Wake(l.wake)
 	}
 }
 
-// heard is what nodes have said of their level to this leader. From level 1 on it is
-// in the log, too, and what is there counts.
-func (l *levelKeeper) heard(level int) map[string]int {
-	if level > 0 {
-		return nil
-	}
+func (l *levelKeeper) buildOf(node string) (_ build, heard bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return maps.Clone(l.of)
+	b, heard := l.of[node]
+	return b, heard
 }
 
-// raise raises the cluster's level to the lowest of its managers.
+// raise raises the cluster's level to the lowest of its managers, unless that is below levels.Lowest.
 func (l *levelKeeper) raise(ctx context.Context) {
 	var level, to int
 	l.h.Read(func(s *state.State) {
 		if s.NodeCount() == 0 { // the first manager enters the state after its cluster
 			return
 		}
-		level, to = s.Level(), state.Level
-		for heard := l.heard(level); to > level && len(s.Behind(to, heard)) > 0; to-- {
+		level, to = s.Level(), levels.Current
+		for _, m := range s.Behind(to) {
+			to = min(to, m.Level)
 		}
 	})
-	if to <= level {
+	if to <= level || to < levels.Lowest {
 		return
 	}
 	if _, err := l.h.Propose(ctx, state.Command{RaiseLevel: &state.RaiseLevel{Level: to}}); err != nil {
@@ -78,7 +84,7 @@ func (l *levelKeeper) raise(ctx context.Context) {
 		}
 		return
 	}
-	l.h.Log.Info("feature level raised", "level", to, "was", level, "brings", state.Levels[to])
+	l.h.Log.Info("feature level raised", "level", to, "was", level)
 }
 
 // allowed refuses a command that needs more of the managers than all of them have. It
@@ -86,22 +92,26 @@ func (l *levelKeeper) raise(ctx context.Context) {
 func (l *levelKeeper) allowed(c state.Command) (int, error) {
 	switch {
 	case c.InitCluster != nil:
-		return max(c.InitCluster.Level, 1), nil
+		return c.InitCluster.Level, nil
 	case c.RaiseLevel != nil:
-		// By the rules of before: it is what changes them.
-		return l.h.Level(), nil
+		return l.h.Level(), nil // the old rules judge the command that ends them
 	}
 	var level, needs int
 	var what string
 	var behind state.Laggards
+	var frozen bool
 	l.h.Read(func(s *state.State) {
 		if level = s.Level(); level >= state.Level {
 			return
 		}
+		frozen = level < levels.Lowest && !leadsToLowest(s, c)
 		if needs, what = c.Need(); needs > level {
-			behind = s.Behind(needs, l.heard(level))
+			behind = s.Behind(needs)
 		}
 	})
+	if frozen {
+		return 0, l.tooLow()
+	}
 	if needs <= level {
 		return level, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/control/internal/nodes"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
@@ -22,26 +23,37 @@ func (n *simNode) level() int {
 	return level
 }
 
-// says reports of a node that its build has a level.
+// reportAt returns the report of a node whose build has a level.
+func reportAt(n *simNode, level int32) *shoalv1.ReportRequest {
+	return &shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: true, Level: level, Build: fmt.Sprintf("v%d", level),
+		Addr: n.node.Addr.String(), ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort)}
+}
+
+// tell sends that report.
+func tell(t *testing.T, to, n *simNode, level int32) error {
+	_, err := to.as(n.node.ID, n.node.Role).Report(testCtx(t), reportAt(n, level))
+	return err
+}
+
+// says is tell for a report that must be accepted.
 func says(t *testing.T, to, n *simNode, level int32) {
 	t.Helper()
-	_, err := to.as(n.node.ID, n.node.Role).Report(testCtx(t), &shoalv1.ReportRequest{Node: n.node.ID, ManagerReady: true,
-		Addr: n.node.Addr.String(), ControlPort: int32(n.node.ControlPort), GossipPort: int32(n.node.GossipPort), Level: level, Build: fmt.Sprintf("v%d", level)})
-	if err != nil {
+	if err := tell(t, to, n, level); err != nil {
 		t.Fatalf("report of %s: %v", n.node.Name, err)
 	}
 }
 
-// upgrade takes the cluster of the leader l, and its nodes, to this build's level.
-func upgrade(t *testing.T, l *simNode, nodes ...*simNode) {
+func isRefusal(err error, text string) bool {
+	return err != nil && connect.CodeOf(err) == connect.CodeFailedPrecondition && strings.Contains(err.Error(), text)
+}
+
+func awaitLevel(t *testing.T, want int, all ...*simNode) {
 	t.Helper()
-	eventually(t, "this build's level", func() error {
-		level := l.level() // first, because the levels of nodes aren't stored at level 0
-		for _, n := range nodes {
-			says(t, l, n, state.Level)
-		}
-		if level != state.Level {
-			return fmt.Errorf("level %d", level)
+	eventually(t, "the cluster's level", func() error {
+		for _, n := range all {
+			if n.level() != want {
+				return fmt.Errorf("%s has %d, want %d", n.node.Name, n.level(), want)
+			}
 		}
 		return nil
 	})
@@ -56,12 +68,13 @@ func TestLevelWaitsForTheFirstManager(t *testing.T) {
 		t.Fatal(err)
 	}
 	leaderAmong(t, []*simNode{n})
-	first := &state.InitCluster{Cluster: testCluster, DefaultNetwork: spec.NewID(), Trust: testTrust}
+	first := &state.InitCluster{Cluster: testCluster, DefaultNetwork: spec.NewID(), Trust: testTrust, Level: levels.Lowest}
 	if _, err := n.mgr.Propose(testCtx(t), state.Command{InitCluster: first}); err != nil {
 		t.Fatal(err)
 	}
-	if n.mgr.levels.raise(testCtx(t)); n.level() != 0 {
-		t.Errorf("the level is %d, and the manager has 0", n.level())
+	n.mgr.levels.raise(testCtx(t))
+	if n.level() != levels.Lowest {
+		t.Errorf("the level is %d, and the manager has %d", n.level(), levels.Lowest)
 	}
 }
 
@@ -69,41 +82,27 @@ func TestLevelWaitsForTheFirstManager(t *testing.T) {
 // the last one has more, and until then nothing of it is in the log.
 func TestFeatureLevel(t *testing.T) {
 	t.Parallel()
-	all := newCluster(t, 3) // of builds that know no levels
+	all := newClusterAt(t, levels.Lowest, 3)
 	l := leaderAmong(t, all)
 	others := without(all, l)
 	says(t, l, l, state.Level)
 	says(t, l, others[0], state.Level)
-	says(t, l, others[1], 0)
 
-	// A new field is refused, by name of who is in the way, and is not logged.
+	// A new field is refused with the name of the manager that is in the way, and is not logged.
 	before := l.snapshot()
-	n := l.node
-	n.Level = 1
-	_, err := l.mgr.Propose(testCtx(t), state.Command{UpsertNode: &state.UpsertNode{Node: n}})
-	if want := fmt.Sprintf("upsert_node.node.level needs all managers at feature level 1, and the cluster is at level 0, as %s runs a version without levels, or has not said yet: upgrade shoal there", others[1].node.Name); !errors.Is(err, state.ErrLevel) || !strings.Contains(err.Error(), want) || connect.CodeOf(err) != connect.CodeFailedPrecondition {
+	_, err := l.mgr.Propose(testCtx(t), state.Command{CreateService: &state.CreateService{Restore: true}})
+	want := fmt.Sprintf("create_service.restore needs all managers at feature level %d, and the cluster is at level %d, as %s runs level %[2]d: upgrade shoal there",
+		state.Level, levels.Lowest, others[1].node.Name)
+	if !errors.Is(err, state.ErrLevel) || !isRefusal(err, want) {
 		t.Errorf("%v\nwant %s", err, want)
 	}
-	if after := l.snapshot(); !bytes.Equal(before, after) || bytes.Contains(after, []byte(`"level"`)) || bytes.Contains(after, []byte(`"build"`)) {
+	if after := l.snapshot(); !bytes.Equal(before, after) {
 		t.Errorf("the log has what not all managers can read:\n%s", after)
 	}
-	if l.level() != 0 {
-		t.Fatalf("level %d while a manager has 0", l.level())
-	}
+	awaitLevel(t, levels.Lowest, l)
 
-	// The last one is upgraded.
 	says(t, l, others[1], state.Level)
-	eventually(t, "the cluster's level goes up", func() error {
-		for _, n := range all {
-			if n.level() != state.Level {
-				return fmt.Errorf("%s has %d", n.node.Name, n.level())
-			}
-		}
-		return nil
-	})
-	for _, n := range all {
-		says(t, l, n, state.Level)
-	}
+	awaitLevel(t, state.Level, all...)
 	alike(t, all...)
 	resp, err := l.ctl.ListNodes(testCtx(t), &shoalv1.ListNodesRequest{})
 	if err != nil {
@@ -120,12 +119,13 @@ func TestFeatureLevel(t *testing.T) {
 
 	// It does not go down again, and one that has less does not come in, as what
 	// it would not understand is in the log from now on.
-	says(t, l, others[1], 0)
+	says(t, l, others[1], levels.Lowest)
 	for _, role := range []string{spec.RoleManager, spec.RoleWorker} {
 		old := newNode(t, "old-"+role, role)
+		old.node.Level = levels.Lowest
 		old.start()
 		_, err := old.joiner(l).JoinNode(testCtx(t), old.joinRequest())
-		if err == nil || connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), fmt.Sprintf("node old-%s can't join: the cluster is at feature level %d, and its shoal has level 0: install a shoal of level %d or newer on it", role, state.Level, state.Level)) {
+		if !isRefusal(err, fmt.Sprintf("node old-%s can't join: the cluster is at feature level %d, and its shoal has level %d", role, state.Level, levels.Lowest)) {
 			t.Errorf("an old %s joins: %v", role, err)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 func TestLoginChanged(t *testing.T) {
 	nodes := newCluster(t, 3)
 	l := leaderAmong(t, nodes)
-	upgrade(t, l, nodes...)
 	f := without(nodes, l)[0]
 	m := f.mgr
 	rings := func(what string, do func() error) {

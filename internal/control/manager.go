@@ -17,6 +17,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/diskwatch"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -66,7 +67,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m := &Manager{cfg: cfg, log: cfg.Log, fsm: newFSM(cfg.Log)}
 	clock := add(m, leader.NewClock(replica{m}, &m.fsm.times, cfg.Log))
 	m.host = &leader.Host{Store: clock, Now: clock.Now, Reports: leader.NewReports(m.fsm.read, cfg.Liveness, cfg.Tuning.FirstReports),
-		Created: m.fsm.created, Log: cfg.Log}
+		Log: cfg.Log}
 	wakeVoters := make(chan struct{}, 1)
 	var err error
 	if m.store, err = openStore(cfg); err != nil {
@@ -153,9 +154,8 @@ func (m *Manager) admit(c peer.Caller, cmd any) error {
 }
 
 // Standing is what the managers' node list says, as far as this manager has it;
-// see [peer.Standing]. Without a node it is none: a new manager is there when it has
-// carried out the log's first command, which makes the cluster, and not yet the next,
-// by which the first node is in it. That one was told it was removed, and left.
+// see [peer.Standing]. The index is 0 while the list is empty, as it is after the log's first command: the first node
+// must not conclude that it was removed.
 func (m *Manager) Standing(id string) (role string, index uint64) {
 	if r := m.fsm.roles.Load(); r != nil && len(r.of) > 0 {
 		role, index = r.of[id], r.index
@@ -300,7 +300,9 @@ func (m *Manager) lead(ctx context.Context) {
 		m.mu.Unlock()
 		m.log.Info("lost leadership")
 	}()
-	m.parts.Lead(ctx)
+	if m.levels.reachLowest(ctx) {
+		m.parts.Lead(ctx)
+	}
 }
 
 // Leader is the leader's node ID and control address; empty while unknown.
@@ -345,7 +347,10 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 		return state.Result{}, leader.NotLeader()
 	}
 	call, note := leader.CallOf(ctx), c.Request
-	c.Request = call.Request(note)
+	bare := m.host.Level() < levels.Lowest // the log of an older release may have no place for a call's ID and audit entry
+	if !bare {
+		c.Request = call.Request(note)
+	}
 	if a := leader.ActOf(ctx); a != nil {
 		c = c.Hiding(a.Private)
 	}
@@ -353,7 +358,10 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	if err != nil {
 		return state.Result{}, err
 	}
-	b, err := state.Encode(usersleader.Audited(ctx, c, level).Stamped(level))
+	if !bare {
+		c = usersleader.Audited(ctx, c)
+	}
+	b, err := state.Encode(c.Stamped(level))
 	if err != nil {
 		return state.Result{}, leader.Error(err)
 	}

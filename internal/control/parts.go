@@ -77,7 +77,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 		Self: cfg.Node.ID, LargeAbove: tuning.LargeAbove, Liveness: cfg.Liveness, Present: cfg.Present,
 		Timers: liveness.Timers{DownAfter: tuning.DownAfter, DownRegardless: tuning.DownRegardless, Alive: tuning.Alive},
 	}))
-	m.levels = add(m, &levelKeeper{h: h, wake: wakeVoters})
+	m.levels = add(m, &levelKeeper{h: h, wake: wakeVoters, patience: tuning.DownRegardless})
 	m.voting = add(m, &voting{
 		h: h, self: cfg.Node, raft: m.raft, followers: &m.trans.followers, levels: m.levels, confirm: m.confirm, wake: wakeVoters,
 		guard: m.trans.guard,
@@ -115,7 +115,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	}))
 	s.Nodes = nodes.New(h, nodes.Config{
 		Self: cfg.Node.ID, Peer: cfg.Peer, Voters: m.voting, Reach: paths, Faults: found, Ways: s.Board, Parts: &m.parts,
-		StoreLAN: s.LANs.Store, WantsImages: s.Holds,
+		StoreLAN: s.LANs.Store, WantsImages: s.Holds, TooLow: m.levels.tooLow,
 	})
 	s.Authority = add(m, trust.New(h, cfg.Node, s.Nodes, monitor))
 	s.Networks = networks.New(h, s.Steps, cfg.HostRoutes)

@@ -280,11 +280,11 @@ func TestBadInput(t *testing.T) {
 			return err
 		}, absent, "no such node: no-such"},
 		"report of a bad address": {func() error {
-			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Addr: "x"})
+			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Level: state.Level, Addr: "x"})
 			return err
 		}, invalid, `"x"`},
 		"report of no port": {func() error {
-			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Addr: "127.0.0.1"})
+			_, err := n.ctl.Report(ctx, &shoalv1.ReportRequest{Node: n.node.ID, Level: state.Level, Addr: "127.0.0.1"})
 			return err
 		}, invalid, "1 to 65535"},
 		"report of a bad state": {func() error {
@@ -321,46 +321,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// TestServiceNameComesFree: a name whose last owner is on its way out can be
-// taken once it is, and the wait does not flood raft.
-func TestServiceNameComesFree(t *testing.T) {
-	n := newCluster(t, 1)[0]
-	first := n.createService(svc("web", 1))
-	n.running(1)
-	ctx := testCtx(t)
-	if _, err := n.ctl.RemoveService(ctx, &shoalv1.RemoveServiceRequest{Ref: "web"}); err != nil {
-		t.Fatal(err)
-	}
-	// One with less patience gets to know why.
-	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-	defer cancel()
-	before := n.index()
-	if _, err := n.ctl.CreateService(short, svc("web", 1)); err == nil {
-		t.Error("the name is taken while its last owner's task runs")
-	}
-	if k := n.index() - before; k > 10 {
-		t.Errorf("waiting for half a second took %d entries of the log", k)
-	}
-	second := make(chan error, 1)
-	go func() {
-		resp, err := n.ctl.CreateService(ctx, svc("web", 1))
-		if err == nil && resp.Service.Id == first.Id {
-			err = errors.New("it is the old one")
-		}
-		second <- err
-	}()
-	select {
-	case err := <-second:
-		t.Fatalf("before the old one's task was released: %v", err)
-	case <-time.After(100 * time.Millisecond):
-	}
-	n.released()
-	if err := <-second; err != nil {
-		t.Errorf("after the old one's task was released: %v", err)
-	}
-}
-
-// TestRemoveNetworkWaitsForEnding is the same for a network.
+// TestRemoveNetworkWaitsForEnding: a network whose last tasks are ending is removed once they have.
 func TestRemoveNetworkWaitsForEnding(t *testing.T) {
 	n := newCluster(t, 1)[0]
 	if err := createNetwork(n, "app"); err != nil {
@@ -393,16 +354,22 @@ func TestRemoveNetworkWaitsForEnding(t *testing.T) {
 func TestProposeWhenFreeIsBounded(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
-	n.createService(svc("web", 1))
+	if err := createNetwork(n, "app"); err != nil {
+		t.Fatal(err)
+	}
+	n.createService(svc("web", 1, "app"))
 	n.running(1)
 	if _, err := n.ctl.RemoveService(testCtx(t), &shoalv1.RemoveServiceRequest{Ref: "web"}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	start := time.Now()
-	_, err := n.mgr.service.CreateService(ctx, svc("web", 1))
-	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "web is being removed") {
+	start, before := time.Now(), n.index()
+	_, err := n.mgr.service.RemoveNetwork(ctx, &shoalv1.RemoveNetworkRequest{Ref: "app"})
+	if k := n.index() - before; k > 10 {
+		t.Errorf("the wait took %d entries of the log", k)
+	}
+	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), "network app is used by") {
 		t.Errorf("got %v", err)
 	}
 	if d := time.Since(start); d < time.Second || d > 10*time.Second {
@@ -682,16 +649,16 @@ func TestReportsKeepNodesReady(t *testing.T) {
 		t.Errorf("while its kernel does not follow: %s, %v", status(), err)
 	}
 	// A copy of its disk can't take its place while it answers.
-	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9"})
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Level: state.Level, Addr: "127.0.0.9"})
 	if connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("a report from another address: %v", err)
 	}
-	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Wiring: true})
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Level: state.Level, Addr: "127.0.0.1", ControlPort: 1, GossipPort: 2, Wiring: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	// With another address, as a laptop comes back.
-	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Addr: "127.0.0.9", ControlPort: 1, GossipPort: 2, DataPath: "nft"})
+	_, err = n.as(w.node.ID, spec.RoleWorker).Report(testCtx(t), &shoalv1.ReportRequest{Node: w.node.ID, Level: state.Level, Addr: "127.0.0.9", ControlPort: 1, GossipPort: 2, DataPath: "nft"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -855,7 +822,9 @@ func sameButIndex(a, b []byte) bool {
 	if json.Unmarshal(a, &x) != nil || json.Unmarshal(b, &y) != nil {
 		return false
 	}
-	delete(x, "index")
-	delete(y, "index")
+	for _, key := range []string{"index", "audit", "requests"} { // these record refused calls, too
+		delete(x, key)
+		delete(y, key)
+	}
 	return reflect.DeepEqual(x, y)
 }

@@ -341,7 +341,7 @@ func passes(err error) bool {
 type Admission struct {
 	Term   uint64 // the leader's
 	Leader string // its control address
-	Index  uint64 // of its last entry; 0: an older leader, which does not say it
+	Index  uint64 // of its last entry
 }
 
 // Begin makes a new store for a manager that was admitted, in the place of the lost

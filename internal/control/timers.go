@@ -3,9 +3,7 @@ package control
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/control/internal/rafttimers"
-	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -16,10 +14,6 @@ func newTimers(cfg ManagerConfig, rc *raft.Config, f *fsm, t *transport) *raftti
 	return rafttimers.New(rafttimers.Config{
 		Self: rc.LocalID, Log: cfg.Log,
 		Usual: rafttimers.Timers{Heartbeat: rc.HeartbeatTimeout, Election: rc.ElectionTimeout, Lease: rc.LeaderLeaseTimeout, Commit: rc.CommitTimeout},
-		Quiet: func() (quiet bool) {
-			f.read(func(s *state.State) { quiet = s.Level() >= levels.Quiet })
-			return quiet
-		},
 		Doubted: func(id raft.ServerID, leads bool) bool {
 			return leads && t.hungUp(string(id)) || cfg.Liveness()[string(id)] != spec.PeerAlive
 		},

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/control/internal/diskguard"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -60,10 +59,6 @@ func (v *voting) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 
 // votersInterval is how often raft's configuration is compared with the managers.
 const votersInterval = time.Second
-
-// learnersLevel is the feature level from which on a new manager gets the log before it
-// has a vote (raft's non-voter). An older leader would leave it without one.
-const learnersLevel = levels.Learners
 
 // Lead makes the voters of raft those nodes that are managers: a node's
 // role is what the state says, and raft follows. A new one gets the log first: counted
@@ -116,8 +111,8 @@ func (v *voting) fixVoters() error {
 		var err error
 		switch voter := i >= 0 && servers[i].Suffrage == raft.Voter; {
 		case voter && servers[i].Address == raftAddress(n):
-		case voter || level < learnersLevel:
-			v.h.Log.Info("adding a Raft voter", "node", n.Name, "addr", raftAddress(n))
+		case voter:
+			v.h.Log.Info("updating the address of a Raft voter", "node", n.Name, "addr", raftAddress(n))
 			err = v.addVoter(n)
 		case i < 0 || servers[i].Address != raftAddress(n):
 			v.h.Log.Info("sending the Raft log to a new manager", "node", n.Name, "addr", raftAddress(n))

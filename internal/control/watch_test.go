@@ -127,7 +127,6 @@ func TestWatchOfTasks(t *testing.T) {
 // TestWatchOfLists follows volumes, an address and a node in one stream.
 func TestWatchOfLists(t *testing.T) {
 	n, w := withWorker(t)
-	upgrade(t, n, n, w)
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/state"
 )
 
@@ -67,11 +66,6 @@ func (c *Clock) Now() int64 {
 
 // step proposes a step once. A second try could move the times twice.
 func (c *Clock) step(by int64) {
-	level := 0
-	c.Read(func(s *state.State) { level = s.Level() })
-	if level < levels.Outcome {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	size := time.Duration(by) * time.Millisecond

@@ -31,7 +31,6 @@ type Host struct {
 	// Now returns the time of day in Unix milliseconds, once the stored times fit it. See [Clock].
 	Now     func() int64
 	Reports *Reports
-	Created Creations
 	Log     *slog.Logger
 }
 

@@ -110,9 +110,6 @@ const LeftOpenHeader = "Shoal-Left-Open"
 // OnceHeader has the ID that all tries of one change share, so that it takes effect once.
 const OnceHeader = "Shoal-Once"
 
-// RepeatedHeader marks a request whose earlier try may have been carried out.
-const RepeatedHeader = "Shoal-Repeated"
-
 // NoLeaderHeader of an error says that the agent waited for a leader, and the managers elected
 // none in that time. Nothing was changed.
 const NoLeaderHeader = "Shoal-No-Leader"

@@ -165,9 +165,9 @@ func (s *State) updateAddress(a, next spec.Address) Result {
 func checkFailover(nodes []*node, a spec.Address) error {
 	switch {
 	case a.CommandTimeout != 0:
-		return allNodesKnow(nodes, levels.Door, "the time for the command")
+		return allNodesKnow(nodes, levels.V1_0, "the time for the command")
 	case a.FailoverAfter != 0:
-		return allNodesKnow(nodes, levels.RouteOptions, "the time of a failover")
+		return allNodesKnow(nodes, levels.V0_4, "the time of a failover")
 	}
 	return nil
 }
@@ -258,7 +258,7 @@ func (s *State) checkAddressesOf(old, sp spec.ServiceSpec) error {
 		return nil
 	}
 	for _, n := range s.order {
-		if n.Level < spec.LevelAddresses && !n.expelled {
+		if n.Level < levels.V0_3 && !n.expelled {
 			return failf(ErrLevel, "service %s: node %s would publish a port of a floating address at all of its "+
 				"addresses, because its shoal has feature level %d: upgrade or remove that node", sp.Name, n.Name, n.Level)
 		}

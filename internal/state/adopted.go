@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -23,7 +24,7 @@ func (a *Adopted) apply(t *task) {
 	t.Run = max(a.Run, 0)
 	if t.Status.Run = t.Run; t.Status.State.Ended() && a.Status.State.Ended() {
 		t.Status.State, t.Status.ExitCode, t.Status.At = a.Status.State, a.Status.ExitCode, a.Status.At
-		t.explain(spec.LevelTeams, cause.Bounded(a.Status.Cause))
+		t.explain(levels.V0_4, cause.Bounded(a.Status.Cause))
 	}
 	for i, at := range t.Attachments {
 		t.Attachments[i].Fixed = at.Fixed && !slices.Contains(a.Loose, at.Network)

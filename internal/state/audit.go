@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -105,7 +106,7 @@ func (s *State) AuditEntry(id string) (spec.AuditEntry, bool) {
 func (s *State) recordAudit(c *RecordAudit) Result {
 	for _, r := range c.Entries {
 		// The node learns the names in an archive of images only after the call has begun.
-		if old := s.audit.byID[r.Entry.ID]; old != nil && old.Entry.Object == "" && s.rules >= spec.LevelTeams {
+		if old := s.audit.byID[r.Entry.ID]; old != nil && old.Entry.Object == "" && s.rules >= levels.V0_4 {
 			old.Entry.Object, old.Entry.Stack = r.Entry.Object, r.Entry.Stack
 		}
 		s.audit.add(r)

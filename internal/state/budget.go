@@ -12,10 +12,6 @@ import (
 // Updates, drains, moves and rebalances share one budget for each service: they stop a healthy replica only while
 // fewer replicas are down than the update's parallelism. A replica that is down already can always be replaced.
 
-// LevelData is the feature level of that budget, and from which the managers follow lost data, readers and the copies
-// that scaling adds.
-const LevelData = levels.Data
-
 // outage is a replica that takes no connections, or is about to be stopped.
 type outage struct {
 	slot    int    // 0: the slot doesn't exist yet
@@ -47,7 +43,7 @@ func (p *planner) serves(t *task) bool {
 // budget returns how many replicas of a service may be down, and the flag that sets it. 0 is no limit.
 func (p *planner) budget(v *service) (limit int, flag string) {
 	switch u := v.Update; {
-	case p.s.level < LevelData || v.Spec.Job() || v.HasEarlierRules():
+	case p.s.level < levels.V0_4 || v.Spec.Job() || v.HasEarlierRules():
 		return 0, ""
 	case u.Back() && (u.Active() || u.Paused()):
 		return v.Spec.RollbackPolicy().Parallelism, "--rollback-parallelism"

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -107,7 +108,7 @@ func (s *State) change(v *service, next spec.ServiceSpec, c *UpdateService) erro
 	if err := c.Canary.Validate(); err != nil {
 		return failf(ErrInvalid, "service %s: canary: %w", sp.Name, err)
 	}
-	switch byFile := c.Canary.IfNeeded && s.rules >= spec.LevelRouteOptions; {
+	switch byFile := c.Canary.IfNeeded && s.rules >= levels.V0_4; {
 	case c.Canary.End, byFile && v.Canary.Active() && s.sameTemplate(v.Spec, sp):
 		return s.replaceCanary(v, sp, c.Now)
 	case !s.sameTemplate(v.Spec, sp):
@@ -180,7 +181,7 @@ func (s *State) setCanary(v *service, sp spec.ServiceSpec, cmd *UpdateService) e
 	}
 	fresh := c.Spec == nil || !s.sameTemplate(*c.Spec, sp)
 	old := withVersion(sp, v.Spec)
-	byFile := cmd.Canary.IfNeeded && s.rules >= spec.LevelRouteOptions
+	byFile := cmd.Canary.IfNeeded && s.rules >= levels.V0_4
 	if err := s.checkCanary(v, old, sp, fresh, byFile); err != nil {
 		return failf(ErrInvalid, "service %s can't have this canary: %w", sp.Name, err)
 	}
@@ -243,7 +244,7 @@ func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh, byFile 
 		}
 	}
 	for _, n := range s.order {
-		if !n.expelled && n.Level < spec.LevelCanary {
+		if !n.expelled && n.Level < levels.V0_3 {
 			behind = append(behind, n.Name)
 		}
 	}
@@ -261,7 +262,7 @@ func (s *State) checkCanary(v *service, old, sp spec.ServiceSpec, fresh, byFile 
 		return fmt.Errorf("its last update isn't complete: wait for it, resume it, or use %s", advice.RollBack.For(sp.Name))
 	case len(behind) > 0:
 		return fmt.Errorf("the Shoal on %s is below feature level %d, and would ignore the share: "+
-			"upgrade it, or remove the node", spec.Few(behind), spec.LevelCanary)
+			"upgrade it, or remove the node", spec.Few(behind), levels.V0_3)
 	}
 	return nil
 }
@@ -393,7 +394,7 @@ func (s *State) countFailure(t *task) {
 	if of.isCanary {
 		c.Progress.New.Failures++
 		why := t.Status.Message
-		if s.rules >= spec.LevelTeams { // viewers get the message, and it has no cause to hide a part by
+		if s.rules >= levels.V0_4 { // viewers get the message, and it has no cause to hide a part by
 			why = t.publicWhy()
 		}
 		c.Message = strings.TrimSuffix(fmt.Sprintf("task %s %s: %s", t.Name, state, why), ": ")

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -266,9 +267,9 @@ func TestCanaryRefused(t *testing.T) {
 	refusedWith(t, c.tryCanary(id, 10, env("3")), "isn't complete")
 	c.settle()
 	older := c.s.nodes[c.sorted()[1].id].Node
-	older.Level = spec.LevelCanary - 1
+	older.Level = levels.V0_3 - 1
 	c.must(Command{UpsertNode: &UpsertNode{Node: older}})
-	refusedWith(t, c.tryCanary(id, 10, env("3")), "n2 is below feature level 11")
+	refusedWith(t, c.tryCanary(id, 10, env("3")), "n2 is below feature level 12")
 }
 
 // TestCanaryPlacement: a global service has a canary on each node, and a limit per node is for both versions.

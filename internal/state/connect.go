@@ -28,7 +28,7 @@ func (s *State) attach(t *task, a spec.NetworkAttachment, u *undo) (spec.Attachm
 	if err != nil {
 		return out, err
 	}
-	out.Addrs, out.Fixed = addrs, s.rules >= levels.Starts && t.Service == "" && len(a.Addrs) > 0
+	out.Addrs, out.Fixed = addrs, t.Service == "" && len(a.Addrs) > 0
 	return out, nil
 }
 
@@ -98,7 +98,7 @@ func (s *State) unwire(t *task) {
 	for _, a := range t.Attachments {
 		if a.Leaving != 0 && a.Leaving <= t.Status.Wired {
 			s.release(a.Network, a.Addrs, t.holder())
-			if w := s.networks[a.Network]; w != nil && s.rules >= LevelPaths {
+			if w := s.networks[a.Network]; w != nil && s.rules >= levels.V0_4 {
 				w.rest(s.services[t.Service].unkept(t, a), t.seq)
 			}
 			continue
@@ -127,7 +127,7 @@ func (t *task) wants() []spec.NetworkAttachment {
 func (s *State) target(ref string) (*service, *task, error) {
 	_, isName := s.svcNames[ref]
 	isTask := s.taskNames.has(ref)
-	if s.tasks[ref] != nil && s.idFirst(isName || isTask) {
+	if s.tasks[ref] != nil {
 		isName, isTask = false, true
 	}
 	v, err := s.service(ref)
@@ -271,11 +271,11 @@ func (s *State) onNode(what string, n *node, nets []spec.NetworkAttachment) erro
 		if w.Driver == spec.DriverBridge && w.Node != n.ID {
 			return failf(ErrInvalid, "task %s: network %s is a bridge on node %s, so it can't be used on node %s", what, w.Name, s.nodeName(w.Node), n.Name)
 		}
-		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levels.Attach {
-			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levels.Attach, spec.MaxIface)
+		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levels.V0_2 {
+			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levels.V0_2, spec.MaxIface)
 		}
-		if w.Converted && n.Level < spec.LevelConversion {
-			return failf(ErrLevel, "task %s: network %s was encrypted after its creation, which needs node %s at feature level %d: upgrade Shoal there", what, w.Name, n.Name, spec.LevelConversion)
+		if w.Converted && n.Level < levels.V0_4 {
+			return failf(ErrLevel, "task %s: network %s was encrypted after its creation, which needs node %s at feature level %d: upgrade Shoal there", what, w.Name, n.Name, levels.V0_4)
 		}
 		if w.UsesWireGuard() && !n.Encrypts {
 			return failf(ErrInvalid, "task %s: network %s is encrypted, and node %s has no WireGuard%s", what, w.Name, n.Name, reason(n.EncryptsWhy))

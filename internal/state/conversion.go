@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -74,8 +75,8 @@ func (cs Conversions) Unable(network string, n spec.Node) string {
 		return ""
 	}
 	switch {
-	case n.Level < spec.LevelConversion:
-		return fmt.Sprintf("node %s runs a version below feature level %d: upgrade shoal there", n.Name, spec.LevelConversion)
+	case n.Level < levels.V0_4:
+		return fmt.Sprintf("node %s runs a version below feature level %d: upgrade shoal there", n.Name, levels.V0_4)
 	case !n.Encrypts:
 		return fmt.Sprintf("node %s has no WireGuard%s", n.Name, reason(n.EncryptsWhy))
 	}
@@ -146,7 +147,7 @@ func (cs Conversions) changeNetwork(w *network, c *Convert) error {
 func (cs Conversions) begun(e spec.Encryption, now int64) spec.Encryption {
 	if !e.On() {
 		// Older nodes encrypt the relay as soon as there are keys.
-		older := slices.ContainsFunc(cs.env.Nodes(), func(n spec.Node) bool { return n.Level < spec.LevelConversion })
+		older := slices.ContainsFunc(cs.env.Nodes(), func(n spec.Node) bool { return n.Level < levels.V0_4 })
 		e = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Since: now, PlainRelay: !older}
 	}
 	e.Converts = true

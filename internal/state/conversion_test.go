@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -40,12 +41,12 @@ func TestConvertNetwork(t *testing.T) {
 	c := newTrustedCluster(t)
 	ns := c.joinAll(2)
 	c.encryptOn(true, ns...)
-	c.atLevel(spec.LevelConversion-1, ns...)
+	c.atLevel(levels.V0_4-1, ns...)
 	n := c.net("app", nil)
 	web := c.service(svcSpec("web", 2, "app"))
 	c.settle()
 	c.convertFails(Convert{Network: "app"}, ErrInvalid, "upgrade shoal there")
-	c.atLevel(spec.LevelConversion, ns...)
+	c.atLevel(levels.V0_4, ns...)
 	first := *c.must(Command{Convert: &Convert{Network: "app"}}).Network
 	if e := c.s.Encryption(); first.Encrypting != spec.EncryptAccept || !e.On() || !e.Converts || !e.PlainRelay {
 		t.Fatalf("%+v, %+v", first, e)
@@ -74,7 +75,7 @@ func TestConvertNetwork(t *testing.T) {
 	}
 
 	// An older node would use another VNI.
-	c.atLevel(spec.LevelConversion-1, ns[1])
+	c.atLevel(levels.V0_4-1, ns[1])
 	c.settle()
 	for _, x := range c.live(web.ID) {
 		if x.Node != ns[0].id {
@@ -88,7 +89,7 @@ func TestConvertCluster(t *testing.T) {
 	c := newTrustedCluster(t)
 	ns := c.joinAll(1)
 	c.encryptOn(true, ns...)
-	c.atLevel(spec.LevelConversion, ns...)
+	c.atLevel(levels.V0_4, ns...)
 	c.must(Command{Convert: &Convert{}})
 	c.must(Command{Convert: &Convert{Cancel: true}})
 	if e := c.s.Encryption(); e.All != "" || e.Converts || len(c.s.Conversions().Networks()) > 0 {

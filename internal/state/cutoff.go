@@ -3,17 +3,11 @@ package state
 import (
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // This file keeps replicas off nodes that the others can't reach.
-
-// LevelPaths is the feature level from which the managers know which nodes are cut off, follow all addresses of a
-// node, and rest the addresses that an absent node may remember.
-const LevelPaths = levels.Paths
 
 // SetCutOff notes which nodes are cut off.
 type SetCutOff struct {
@@ -127,11 +121,7 @@ func (p *planner) recall(sv *servicePlan) (stopped bool) {
 		}
 		if n := p.s.nodes[sp.best.Node]; p.worse(n, sp.stale) ||
 			(sp.best.started == 0 || sp.best.started >= n.CutOff.Since) && p.betterPlace(sv, sp) {
-			op := ScheduleOp{Kind: OpStop, Task: sp.best.ID, Version: sp.best.Version}
-			if p.s.level >= levels.Recall {
-				op.Recall = "recalled because " + n.Name + " " + cutOffText(n)
-			}
-			p.op(op)
+			p.op(ScheduleOp{Kind: OpStop, Task: sp.best.ID, Version: sp.best.Version, Recall: "recalled because " + n.Name + " " + cutOffText(n)})
 			stopped = true
 		}
 	}
@@ -141,7 +131,7 @@ func (p *planner) recall(sv *servicePlan) (stopped bool) {
 // withRecall adds to the last status of a recalled replica why it was stopped. Its node doesn't know.
 func (t *task) withRecall(st spec.TaskStatus) spec.TaskStatus {
 	if t.recall != "" && st.State.Ended() {
-		st.Cause = cause.With(oldtext.Task(st.Cause, st.Message), cause.Note, t.recall)
+		st.Cause = cause.With(guessCause(st.Cause, st.Message), cause.Note, t.recall)
 		st.Message = cause.Text(st.Cause)
 	}
 	return st

@@ -9,7 +9,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -117,28 +116,23 @@ func TestReplicaIsRecalledFromANodeThatTurnsOutCutOff(t *testing.T) {
 }
 
 func TestEventOfARecallNamesTheCause(t *testing.T) {
-	for level, want := range map[int]string{
-		levels.Recall - 1: "stopped before it started",
-		levels.Recall:     "stopped before it started; recalled because b has no data path to others",
-	} {
-		c := newCluster(t)
-		c.join("a")
-		b := c.join("b")
-		c.must(Command{RaiseLevel: &RaiseLevel{Level: level}})
-		c.network("app", "10.7.0.0/24")
-		c.service(svcSpec("web", 2, "app"))
-		schedule := func() { ops, _ := Plan(c.s, c.now); c.must(Command{Schedule: &Schedule{Now: c.now, Ops: ops}}) }
-		schedule()
-		c.cut(b, false)
-		schedule()
-		why := cause.Progressf("stopped before it started")
-		c.s.TakeEvents()
-		c.must(Command{ReportTasks: &ReportTasks{Node: b.id, Now: c.now, Tasks: map[string]spec.TaskStatus{
-			c.s.Tasks(TaskFilter{Node: b.id})[0].ID: {State: spec.TaskShutdown, Message: cause.Text(why), Cause: why},
-		}}})
-		if events := c.s.TakeEvents(); len(events) != 1 || events[0].Attributes["message"] != want {
-			t.Errorf("level %d: the events are %+v, want one with the message %q", level, events, want)
-		}
+	const want = "stopped before it started; recalled because b has no data path to others"
+	c := newCluster(t)
+	c.join("a")
+	b := c.join("b")
+	c.network("app", "10.7.0.0/24")
+	c.service(svcSpec("web", 2, "app"))
+	schedule := func() { ops, _ := Plan(c.s, c.now); c.must(Command{Schedule: &Schedule{Now: c.now, Ops: ops}}) }
+	schedule()
+	c.cut(b, false)
+	schedule()
+	why := cause.Progressf("stopped before it started")
+	c.s.TakeEvents()
+	c.must(Command{ReportTasks: &ReportTasks{Node: b.id, Now: c.now, Tasks: map[string]spec.TaskStatus{
+		c.s.Tasks(TaskFilter{Node: b.id})[0].ID: {State: spec.TaskShutdown, Message: cause.Text(why), Cause: why},
+	}}})
+	if events := c.s.TakeEvents(); len(events) != 1 || events[0].Attributes["message"] != want {
+		t.Errorf("the events are %+v, want one with the message %q", events, want)
 	}
 }
 

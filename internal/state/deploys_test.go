@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -175,11 +174,5 @@ func TestRecordsAreBounded(t *testing.T) {
 			t.Fatalf("the record has %d names of %d bytes", i, part)
 		}
 		c.noteDeploy(NoteDeploy{Services: []string{fmt.Sprint(i, strings.Repeat("x", part))}})
-	}
-}
-
-func TestNoteDeployNeedsItsLevel(t *testing.T) {
-	if level, _ := (Command{NoteDeploy: &NoteDeploy{}}).Need(); level != levels.Deploys {
-		t.Errorf("it needs level %d", level)
 	}
 }

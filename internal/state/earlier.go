@@ -4,20 +4,20 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/model/earlier"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// The log of an older cluster has services that keep the rules of their versions. migrateVolumes ends that.
+// The logs of 1.0.0 and 1.1.0 have services that keep the rules of the release that created them. migrateVolumes ends that.
 
-// upgrade is the rise of a cluster's level to spec.LevelRules or above.
+// upgrade is the rise of a cluster's level to levels.V1_0 or above.
 type upgrade struct {
 	s    *State
 	from int
 }
 
 func (u upgrade) apply() {
-	if u.from < LevelData {
+	if u.from < levels.V0_4 {
 		for _, id := range slices.Sorted(maps.Keys(u.s.services)) {
 			if v := u.s.services[id]; !v.removed {
 				v.Rules = spec.RulesEarlier
@@ -25,9 +25,9 @@ func (u upgrade) apply() {
 			}
 		}
 	}
-	if u.from < spec.LevelTeams {
+	if u.from < levels.V0_4 {
 		for _, user := range u.s.Users() {
-			if more := u.s.Data().EarlierGrants(user); len(more) > 0 {
+			if more := earlierGrants(user, u.s.cluster.Pools, u.s.Networks(), u.s.Services()); len(more) > 0 {
 				user.Grants, user.Version = slices.Concat(user.Grants, more), u.s.index
 				u.s.users.put(&user)
 				u.s.event("user", "update", user.ID, user.Name)
@@ -40,15 +40,6 @@ func (u upgrade) apply() {
 			t.volumes.Stays = u.s.volumes.returns(v, t)
 		}
 	}
-}
-
-// EarlierGrants returns the grants that a user needs to go on with what versions before spec.LevelTeams allowed.
-func (q Data) EarlierGrants(u spec.User) []string {
-	s := q.p.s
-	if s.cluster == nil {
-		return nil
-	}
-	return earlier.Grants(u, s.cluster.Pools, s.Networks(), s.Services())
 }
 
 // chooseRules carries out UpdateService.Rules.

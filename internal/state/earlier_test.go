@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -25,7 +26,7 @@ func (d *disks) wantSameTasks(service string, before []spec.Task) {
 }
 
 func TestUpgradeLeavesReadersWhereTheyAre(t *testing.T) {
-	d := disksAt(t, spec.LevelUsers, 3)
+	d := disksAt(t, levels.V0_3, 3)
 	d.database("db", 1)
 	web := d.database("web", 3, readOnly)
 	before := d.live(web)
@@ -42,7 +43,7 @@ func TestUpgradeLeavesReadersWhereTheyAre(t *testing.T) {
 }
 
 func TestUpgradeGivesServicesTheBudget(t *testing.T) {
-	d := disksAt(t, spec.LevelUsers, 3)
+	d := disksAt(t, levels.V0_3, 3)
 	id := d.database("q", 3, perSlot, func(sp *spec.ServiceSpec) {
 		sp.Update = &spec.UpdateConfig{Parallelism: 1, FailureAction: spec.FailureContinue}
 	})
@@ -57,7 +58,7 @@ func TestUpgradeGivesServicesTheBudget(t *testing.T) {
 }
 
 func TestUpgradedServiceWaitsForLostFiles(t *testing.T) {
-	d := disksAt(t, spec.LevelUsers, 2)
+	d := disksAt(t, levels.V0_3, 2)
 	id := d.database("db", 1)
 	d.raise()
 	d.rest()
@@ -91,8 +92,8 @@ func TestUpgradeDemotesAJobsCopy(t *testing.T) {
 
 func TestUpgradeGrantsWhatUsersHave(t *testing.T) {
 	for level, want := range map[int][]string{
-		spec.LevelUsers: {"volume=old_*", "subnet=172.28.0.0/24", "manage-volume=old_*"},
-		20:              {"volume=old_*"},
+		levels.V0_3: {"volume=old_*", "subnet=172.28.0.0/24", "manage-volume=old_*"},
+		20:          {"volume=old_*"},
 	} {
 		d := disksAt(t, level, 1)
 		for stack, subnet := range map[string]string{"shop": "172.28.0.0/24", "blog": "172.29.0.0/24"} {

@@ -11,7 +11,7 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// From levels.Engines on, the names of containers and bridge networks that are made at Docker's socket belong to their
+// From levels.V1_0 on, the names of containers and bridge networks that are made at Docker's socket belong to their
 // nodes. So several objects can have one name. What a worker makes takes no name away from the rest of the cluster.
 
 // taskNames has tasks by their names in lower case.
@@ -57,7 +57,7 @@ func (x taskNames) find(name string) (*task, error) {
 
 // rival returns a task that keeps t from having a name, also in another case. One that has exactly the name comes first.
 func (x taskNames) rival(t *task, name string, rules int) (out *task) {
-	ofNode := t.Docker != "" && rules >= levels.Engines
+	ofNode := t.Docker != "" && rules >= levels.V1_0
 	for _, o := range x[strings.ToLower(name)] {
 		switch {
 		case o == t, o.Service == "" && o.Node != t.Node && (ofNode || o.ByWorker):
@@ -74,11 +74,11 @@ func (w *network) hidesNames(byWorker bool) bool { return byWorker && w.Name == 
 // yieldsNames reports whether a service may have a name of the task: it is a worker's container, and the DNS of every node
 // puts services first.
 func (t *task) yieldsNames(rules int, nodes map[string]*node) bool {
-	if !t.ByWorker || rules < levels.ServicesFirst {
+	if !t.ByWorker || rules < levels.V1_1 {
 		return false
 	}
 	for _, n := range nodes {
-		if n.Level < levels.ServicesFirst {
+		if n.Level < levels.V1_1 {
 			return false
 		}
 	}

@@ -30,7 +30,7 @@ func (c *cluster) bridge(name string, n *simNode, byWorker bool, subnets ...neti
 // randomEngine creates or renames a container, often with the name of another node's.
 func (c *cluster) randomEngine(t *rapid.T) {
 	nodes := c.sorted()
-	if len(nodes) == 0 || c.s.Level() < levels.Engines {
+	if len(nodes) == 0 || c.s.Level() < levels.V1_0 {
 		t.Skip("no engine")
 	}
 	name := rapid.SampledFrom([]string{"agent", "Agent", "app"}).Draw(t, "name")
@@ -81,7 +81,7 @@ func TestContainersBelongToTheirNodes(t *testing.T) {
 }
 
 func TestContainersBelongedToTheCluster(t *testing.T) {
-	c := newClusterAt(t, levels.Engines-1, 24)
+	c := newClusterAt(t, levels.V1_0-1, 24)
 	n := c.joinAll(2)
 	if err := c.container("agent", n[0], false).Err; err != nil {
 		t.Fatal(err)

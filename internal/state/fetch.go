@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -105,7 +104,7 @@ func (q Data) Fetches(node string) (out []Fetch) {
 // nextNode returns the node that would get a slot's next task once the old one has stopped. It returns nil if the old
 // task need not wait for an image.
 func (p *planner) nextNode(sv *servicePlan, sp *slotPlan) *node {
-	if p.s.level < levels.Rules || sv.v.Spec.Task.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
+	if sv.v.Spec.Task.Image == "" || !p.serves(sp.stale) || p.s.volumes.evicted(sp.stale) {
 		return nil
 	}
 	p.prepare(sv)
@@ -117,7 +116,7 @@ func (p *planner) nextNode(sv *servicePlan, sp *slotPlan) *node {
 	sv.without = sp.stale
 	i, _ := p.pickFor(sv, sp.slot)
 	sv.without = nil
-	if i < 0 || p.nodes[i].Level < levels.Rules {
+	if i < 0 {
 		return nil
 	}
 	return p.nodes[i]

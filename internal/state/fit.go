@@ -56,7 +56,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 	for _, c := range constraints {
 		if pc, err := spec.ParseConstraint(c); err == nil { // validated when the service was made
 			fits := pc.Match
-			if s.level < levels.Swarm {
+			if s.level < levels.V0_2 {
 				fits = pc.MatchCase
 			}
 			out = append(out, rule{name: c, fits: fits})
@@ -74,7 +74,7 @@ func (s *State) taskRules(constraints []string, nets []spec.NetworkAttachment, i
 func (s *State) rulesOf(v *service) []rule {
 	level := s.specLevel(v.Spec)
 	if v.Stable {
-		level = max(level, spec.LevelStableAddresses)
+		level = max(level, levels.V0_4)
 	}
 	rules := s.taskRules(v.Spec.Constraints, v.Spec.Networks, v.Spec.Task.Image, level)
 	for _, name := range v.Spec.Task.VolumePlugins() {
@@ -105,8 +105,8 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	sp.Schedule, sp.ScheduleTimezone, sp.ScheduleOverlap, sp.ScheduleMissed, sp.SchedulePaused = "", "", "", "", false
 	sp.Routes = forNodes(sp.Routes)
 	level, _ := NeedOf(sp)
-	if s.level >= levels.Swarm && sp.Task.MountTemplates() {
-		level = max(level, levels.Swarm) // older nodes take templates of bind mounts as they are
+	if s.level >= levels.V0_2 && sp.Task.MountTemplates() {
+		level = max(level, levels.V0_2) // older nodes take templates of bind mounts as they are
 	}
 	return max(level, s.blobLevel(sp.Task))
 }
@@ -118,15 +118,15 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 		switch n := s.networks[a.Network]; {
 		case n == nil:
 		case n.SLAAC():
-			level = max(level, levels.Surroundings, n.LANLevel())
+			level = max(level, levels.V1_0, n.LANLevel())
 		case n.Converted:
-			level = max(level, spec.LevelConversion)
+			level = max(level, levels.V0_4)
 		case n.OnLAN():
 			level = max(level, n.LANLevel())
 		case n.MulticastRate() > 0:
-			level = max(level, spec.LevelMulticast)
+			level = max(level, levels.V0_4)
 		case n.Policy == spec.PolicyDeny:
-			level = max(level, levels.Policy)
+			level = max(level, levels.V0_2)
 		}
 	}
 	return level
@@ -137,7 +137,7 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 func (s *State) blobLevel(t spec.TaskSpec) int {
 	for _, r := range blobRefs(t) {
 		if b := s.blobs[r.ID]; b != nil && b.Templating != "" {
-			return levels.Swarm
+			return levels.V0_2
 		}
 	}
 	return 0

@@ -24,7 +24,7 @@ func (q Data) Forecast(ref string) Forecast {
 	if err != nil {
 		return Forecast{}
 	}
-	if whole.Spec.Job() || q.p.s.level < LevelData {
+	if whole.Spec.Job() {
 		return Forecast{}
 	}
 	v := whole.oldVersion()

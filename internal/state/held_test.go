@@ -79,7 +79,7 @@ func TestStepOfTheClockKeepsWaits(t *testing.T) {
 	}
 }
 
-// Below levels.Outcome no leader moves the stored times.
+// Below levels.V1_1 no leader moves the stored times.
 func TestReplaceAfterOutlastsClockBehind(t *testing.T) {
 	c, _, _, _ := homeGoesDown(t)
 	if ops, _ := Plan(c.s, c.now-30_000); len(ops) > 0 {

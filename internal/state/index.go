@@ -128,7 +128,7 @@ func (s *State) reindex() {
 	}
 	s.dismissals.review(s)
 	if s.listed == s.index {
-		old := slices.ContainsFunc(s.order, func(n *node) bool { return n.Level < levels.Large && !n.expelled })
+		old := slices.ContainsFunc(s.order, func(n *node) bool { return n.Level < levels.V0_2 && !n.expelled })
 		if old != s.hasOld {
 			s.hasOld, s.changed = old, s.index
 		}

@@ -83,11 +83,11 @@ func TestLargeClustersGatherNetworks(t *testing.T) {
 func TestAnOldNodeKeepsAClusterSmall(t *testing.T) {
 	c := newCluster(t)
 	nodes := c.joinAll(3)
-	for _, level := range []int{levels.Large - 1, levels.Large} {
+	for _, level := range []int{levels.V0_2 - 1, levels.V0_2} {
 		n, _ := c.s.NodeByID(nodes[2].id)
 		n.Level, n.Role, n.Build = level, spec.RoleWorker, fmt.Sprint(level)
 		c.must(Command{UpsertNode: &UpsertNode{n}})
-		if c.s.Large(2) != (level == levels.Large) || !c.s.Effect().All || c.s.Large(3) {
+		if c.s.Large(2) != (level == levels.V0_2) || !c.s.Effect().All || c.s.Large(3) {
 			t.Errorf("with a node of level %d: large %t, effect %+v", level, c.s.Large(2), c.s.Effect())
 		}
 	}

@@ -152,9 +152,9 @@ func askRouter(n *spec.Network, ipv6 bool, rules int) error {
 		given = given || c.Options[spec.OptSLAAC] != ""
 	}
 	switch {
-	case rules < levels.Surroundings && given:
-		return failf(ErrLevel, "network %s: option %s needs all managers at feature level %d", n.Name, spec.OptSLAAC, levels.Surroundings)
-	case rules >= levels.Surroundings && ipv6 && n.OnLAN() && !n.Has6() && !given && n.ConfigFrom == "":
+	case rules < levels.V1_0 && given:
+		return failf(ErrLevel, "network %s: option %s needs all managers at feature level %d", n.Name, spec.OptSLAAC, levels.V1_0)
+	case rules >= levels.V1_0 && ipv6 && n.OnLAN() && !n.Has6() && !given && n.ConfigFrom == "":
 		with := map[string]string{spec.OptSLAAC: "true"}
 		maps.Copy(with, n.Options)
 		n.Options = with
@@ -164,8 +164,8 @@ func askRouter(n *spec.Network, ipv6 bool, rules int) error {
 
 // checkGatewayLevel refuses a gateway outside its subnet below the level that allows it.
 func checkGatewayLevel(n spec.Network, rules int) error {
-	if rules < levels.FarGateways && len(n.FarGateways()) > 0 {
-		return failf(ErrLevel, "network %s: a gateway outside its subnet needs all managers at feature level %d", n.Name, levels.FarGateways)
+	if rules < levels.V1_1 && len(n.FarGateways()) > 0 {
+		return failf(ErrLevel, "network %s: a gateway outside its subnet needs all managers at feature level %d", n.Name, levels.V1_1)
 	}
 	return nil
 }

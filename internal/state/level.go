@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,19 +13,15 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Level is this build's feature level. It grows by one when the log may hold what an
-// older build can't read, or would judge otherwise: a kind of command, a field of
-// what is stored, another rule of [State.Apply]. CONTRIBUTING.md tells how.
+// Level is this build's feature level.
 //
-// The cluster has a level of its own ([State.Level]): the lowest of all its managers.
-// A leader proposes nothing that needs more ([Command.Need]), and has commands judged
-// by the rules of that level, so that every manager makes the same of the log. When
-// the last manager has a newer build the leader raises it (RaiseLevel), never to go
-// back.
+// The cluster has a level of its own ([State.Level]): the lowest of all its managers. A leader proposes nothing that
+// needs more ([Command.Need]), and stamps each command with that level, whose rules then judge it on every manager.
+// When the last manager is upgraded, the leader raises the level for good.
+//
+// The log also holds refused commands, and each start judges them again. So whatever Apply can reach keeps the rules of
+// all releases. Other code, such as the planner, runs only from levels.Lowest on.
 const Level = levels.Current
-
-// Levels tells, by level, what each brings.
-var Levels = levels.Brings
 
 // RaiseLevel raises the cluster's level. It is refused while a manager has less.
 type RaiseLevel struct {
@@ -38,23 +35,22 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if c.Level <= s.level {
 		return Result{Err: failf(ErrInvalid, "the cluster is at feature level %d already", s.level)}
 	}
-	// What nodes say of their level is in the log only from level 1 on.
-	if behind := s.Behind(c.Level, nil); s.level > 0 && len(behind) > 0 {
+	if behind := s.Behind(c.Level); s.level > 0 && len(behind) > 0 {
 		return Result{Err: failf(ErrLevel, "%s", behind)}
 	}
 	s.event("cluster", "level", s.cluster.ID, s.cluster.ID, "level", strconv.Itoa(c.Level), "was", strconv.Itoa(s.level))
 	was := s.level
 	s.level, s.changed = c.Level, s.index
-	if was < levels.Volumes && s.volumes.tracked() {
+	if was < levels.V0_3 && s.volumes.tracked() {
 		s.adoptVolumes()
 	}
-	if was < LevelData && s.volumes.followsData() {
+	if was < levels.V0_4 && s.volumes.followsData() {
 		s.volumes.restored = s.index // each node asks what to guard
 	}
-	if was < spec.LevelTeams && s.level >= spec.LevelTeams {
+	if was < levels.V0_4 && s.level >= levels.V0_4 {
 		nameScopes{s}.begin()
 	}
-	if was < spec.LevelRules && s.level >= spec.LevelRules {
+	if was < levels.V1_0 && s.level >= levels.V1_0 {
 		upgrade{s, was}.apply()
 	}
 	if was < levels.V1_2 && s.level >= levels.V1_2 {
@@ -80,9 +76,6 @@ func (l Laggards) String() string {
 	var out []string
 	for _, x := range l {
 		text := fmt.Sprintf("%s runs level %d", x.Name, x.Level)
-		if x.Level == 0 {
-			text = x.Name + " runs a version without levels, or has not said yet"
-		}
 		if x.Build != "" {
 			text += " (" + x.Build + ")"
 		}
@@ -91,21 +84,17 @@ func (l Laggards) String() string {
 	return strings.Join(out, ", ")
 }
 
-// Behind are the managers that have less than a level, by name. What was heard of
-// nodes, by ID, counts more than what is stored; nil: nothing was.
-func (s *State) Behind(level int, heard map[string]int) Laggards {
-	return BehindOf(s.Nodes(), level, heard, func(id string) bool { return s.nodes[id].expelled })
+// Behind returns the managers that have less than a level, by name.
+func (s *State) Behind(level int) Laggards {
+	return BehindOf(slices.DeleteFunc(s.Nodes(), func(n spec.Node) bool { return s.nodes[n.ID].expelled }), level)
 }
 
-// BehindOf is Behind of a list of nodes.
-func BehindOf(nodes []spec.Node, level int, heard map[string]int, expelled func(id string) bool) Laggards {
+// BehindOf is Behind for a list of nodes.
+func BehindOf(nodes []spec.Node, level int) Laggards {
 	var out Laggards
 	for _, n := range nodes {
-		if n.Role != spec.RoleManager || expelled != nil && expelled(n.ID) {
-			continue
-		}
-		if has := max(n.Level, heard[n.ID]); has < level {
-			out = append(out, Laggard{n.Name, has, n.Build})
+		if n.Role == spec.RoleManager && n.Level < level {
+			out = append(out, Laggard{n.Name, n.Level, n.Build})
 		}
 	}
 	return out

@@ -111,9 +111,6 @@ func TestStoredFields(t *testing.T) {
 	default:
 		t.Errorf("new: %s\nadd them to %s with SHOAL_UPDATE=1", strings.Join(fresh, ", "), file)
 	}
-	if len(Levels) != Level+1 || slices.Contains(Levels, "") {
-		t.Errorf("Levels has %d lines: want one for each of 0 to %d", len(Levels), Level)
-	}
 }
 
 func TestNeed(t *testing.T) {
@@ -235,11 +232,8 @@ func TestLaggingManager(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if got := s.Behind(2, nil).String(); got != "a runs level 1 (v1)" {
+	if got := s.Behind(2).String(); got != "a runs level 1 (v1)" {
 		t.Errorf("%q", got)
-	}
-	if got := s.Behind(2, map[string]int{"nodaaaaaaaaa": 2}); got != nil {
-		t.Errorf("%v", got)
 	}
 	before, _ := s.Snapshot()
 	r := s.raiseLevel(&RaiseLevel{Level: 2})

@@ -17,7 +17,7 @@ import (
 // VNI, even with the same name and subnet.
 func (s *State) removeDespiteLost(c *RemoveNetwork) Result {
 	r := s.removeNetwork(c)
-	if s.rules < levels.Deploy || !errors.Is(r.Err, ErrEnding) {
+	if s.rules < levels.V0_3 || !errors.Is(r.Err, ErrEnding) {
 		return r
 	}
 	n, _ := s.network(c.Ref) // removeNetwork has found it

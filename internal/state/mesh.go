@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -25,7 +26,7 @@ func (m meshRules) enable() error {
 		case m.on || n.expelled:
 		case n.Status != spec.NodeReady:
 			return failf(ErrInUse, "node %s is %s, and would not find the cluster in the mesh: start it, or remove it", n.Name, n.Status)
-		case n.Level < spec.LevelMesh:
+		case n.Level < levels.V0_4:
 			return failf(ErrLevel, "node %s runs a version without the mesh: upgrade shoal there", n.Name)
 		case n.Addr.Is6() && len(m.nodes) > 1:
 			return failf(ErrInvalid, "the nodes reach each other over IPv6, so they can't move into the mesh one by one: "+
@@ -82,7 +83,7 @@ func (s *State) enableMesh() Result {
 		return Result{Err: err}
 	}
 	next := *s.cluster
-	if next.Mesh = true; s.rules >= spec.LevelIsolation {
+	if next.Mesh = true; s.rules >= levels.V1_0 {
 		next.MeshIsolation = spec.IsolationOn
 	}
 	s.cluster, s.changed = &next, s.index

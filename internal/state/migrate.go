@@ -10,4 +10,5 @@ var migrations = []func(*State){
 	keepGuests,
 	markOpenRoutes,
 	waiveLostTasks,
+	migrateCauses,
 }

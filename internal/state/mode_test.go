@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/spec"
 	"pgregory.net/rapid"
+
+	"github.com/shoalnet/shoal/internal/base/levels"
+	"github.com/shoalnet/shoal/spec"
 )
 
 func globalSpec(name string) spec.ServiceSpec {
@@ -620,8 +622,8 @@ func TestTemplatesNeedTheirNode(t *testing.T) {
 	sp.Task.Configs = []spec.BlobRef{{Name: "site"}}
 	web := c.service(sp)
 	rules := c.s.rulesOf(c.s.services[web.ID])
-	if allow(rules, spec.Node{Level: 4}) || !allow(rules, spec.Node{Level: 5}) {
-		t.Error("want level 5 of the node")
+	if allow(rules, spec.Node{Level: levels.V0_1}) || !allow(rules, spec.Node{Level: levels.V0_2}) {
+		t.Error("want a node of 0.2.0 or newer")
 	}
 }
 

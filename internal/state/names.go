@@ -12,28 +12,15 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// The rules that a command is judged by are those of the cluster's level at its time
-// ([Level]). A log is replayed by them: what was accepted then, and is not now, must
-// not be lost when its entries are read again, and every manager must make the same
-// of an entry, whatever else its build knows.
-//
-//	0  names differ by case; a name goes before an ID; any name may be an address
-//	1  names are the same in upper and lower case, as they are to a resolver, and
-//	   none reads as an address; a service and a task can't have one name on one
-//	   network; a full ID goes before a name
-
 // Stamped is c to be judged by the rules of a level. Who proposes a command stamps it
 // with the cluster's.
 func (c Command) Stamped(level int) Command {
-	c.Rules = max(level, levels.Names) // rules 1 are older than levels
+	c.Rules = level
 	return c
 }
 
-// idFirst tells whether a full ID counts although something has it as its name.
-func (s *State) idFirst(isName bool) bool { return !isName || s.rules >= levels.Names }
-
 func (s *State) sameName(a, b string) bool {
-	return a == b || s.rules >= levels.Names && strings.EqualFold(a, b)
+	return strings.EqualFold(a, b)
 }
 
 func (s *State) nameService(v *service) {
@@ -52,9 +39,6 @@ func (s *State) unnameService(v *service) {
 // newName refuses a name that valid rejects, or that one of taken has but
 // for its case.
 func (s *State) newName(kind, name string, valid func(kind, name string) error, taken func(string) (other string)) error {
-	if s.rules < levels.Names {
-		return nil
-	}
 	if err := valid(kind, name); err != nil {
 		return failf(ErrInvalid, "%w", err)
 	}
@@ -76,8 +60,7 @@ func folded[V any](m map[string]V, name string) string {
 }
 
 func (s *State) checkServiceName(name string) error {
-	// Also by the rules of before, but not of what a cluster has from before these.
-	if err := spec.ValidateServiceName(name); err != nil && (s.rules >= levels.Names || strings.Contains(name, ".")) {
+	if err := spec.ValidateServiceName(name); err != nil {
 		return failf(ErrInvalid, "%w", err)
 	}
 	return s.newName("service", name, spec.ValidateNewName, func(name string) string {
@@ -121,7 +104,7 @@ func (s *State) checkTaskName(t *task, name string) error {
 
 // validTaskName checks the characters and the length of a standalone task's name.
 func (s *State) validTaskName(name string) error {
-	if s.rules < spec.LevelContainers {
+	if s.rules < levels.V0_3 {
 		return spec.ValidateName("task", name)
 	}
 	return spec.ValidateTaskName(name)
@@ -144,9 +127,6 @@ func (s *State) checkNodeName(name, id string) error {
 // checkNames refuses names that read as an address, but for those that were there
 // before.
 func (s *State) checkNames(names, before []spec.NewName) error {
-	if s.rules < levels.Names {
-		return nil
-	}
 	for _, n := range names {
 		if slices.Contains(before, n) {
 			continue
@@ -191,9 +171,6 @@ func clash(service string, aliases []string, task string, taskAliases []string) 
 // addresses, and those that a task of its own has on one of its networks. What
 // was so before, in old, stays.
 func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
-	if s.rules < levels.Names {
-		return nil
-	}
 	if err := s.checkNames(sp.Names(), old.Names()); err != nil {
 		return failf(ErrInvalid, "service %s: %w", sp.Name, err)
 	}
@@ -219,7 +196,7 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 				continue // it gives way, see yield
 			}
 			n := clash(sp.Name, as, t.Name, a.Aliases)
-			if n == "" && s.rules >= levels.Attach && t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager {
+			if n == "" && s.rules >= levels.V0_2 && t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager {
 				had, _ := aliases(old, a.Network)
 				if i := slices.IndexFunc(as, func(x string) bool { return hasName(a.Aliases, x) && !hasName(had, x) }); i >= 0 {
 					n = as[i] // a worker would get a share of the service's clients
@@ -251,9 +228,6 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 
 // checkTaskClash refuses to give a task names that a service has on one of nets.
 func (s *State) checkTaskClash(task string, byWorker bool, nets []spec.NetworkAttachment) error {
-	if s.rules < levels.Names {
-		return nil
-	}
 	for _, a := range nets {
 		w := s.networks[a.Network]
 		if !w.Wired() {

@@ -192,57 +192,16 @@ func TestNamesThatAreAddresses(t *testing.T) {
 	}
 }
 
-// What a cluster has from before a rule stays when its log is read again, can be
-// changed and removed, and is told of.
-func TestRulesOfBefore(t *testing.T) {
-	c := newCluster(t)
-	c.join("n1")
-	c.settle()
-	old := func(cmd Command) {
-		t.Helper()
-		b, err := Encode(cmd)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.log = append(c.log, b)
-		if r := c.s.Apply(uint64(len(c.log)), cmd); r.Err != nil {
-			t.Fatal(r.Err)
-		}
-		checkInvariants(t, c.s)
-	}
-	app := spec.Network{ID: c.id("net"), Name: "app"}
-	old(Command{CreateNetwork: &CreateNetwork{Network: app}})
-	old(Command{CreateNetwork: &CreateNetwork{Network: spec.Network{ID: c.id("net"), Name: "APP"}}})
-	old(Command{CreateNetwork: &CreateNetwork{Network: spec.Network{ID: c.id("net"), Name: app.ID}}})
-	old(Command{CreateService: &CreateService{ID: c.id("svc"), Spec: svcSpec("web", 1, "app")}})
-	old(Command{CreateService: &CreateService{ID: c.id("svc"), Spec: svcSpec("WEB", 1, "app")}})
-	old(Command{CreateService: &CreateService{ID: c.id("svc"), Spec: svcSpec("123", 1, "app")}})
-	old(Command{CreateTask: &CreateTask{ID: c.id("tas"), Name: "web", Spec: spec.TaskSpec{Command: []string{"x"}}, Networks: []spec.NetworkAttachment{on("app")}}})
-	// By the rules of its time this names the network that has the ID as its name.
-	old(Command{RemoveNetwork: &RemoveNetwork{Ref: app.ID}})
-	c.settle()
-	if _, err := c.s.Network("app"); err != nil {
-		t.Fatal(err)
-	}
-	c.scale("WEB", 2)
-	c.scale("123", 2)
-	sp := c.s.services[c.s.svcNames["web"]].Spec.Clone()
-	sp.Task.Env = []string{"V=2"}
-	c.must(Command{UpdateService: &UpdateService{Ref: "web", Spec: &sp}})
-	c.settle()
-	got := Clashes(c.s.Nodes(), c.s.Networks(), c.s.Services(), c.s.Tasks(TaskFilter{All: true}))
+func TestClashes(t *testing.T) {
+	networks := []spec.Network{{ID: "n", Name: "app"}, {ID: "m", Name: "APP"}}
+	services := []spec.Service{{Spec: svcSpec("web", 1, "n")}, {Spec: svcSpec("123", 1)}}
+	tasks := []spec.Task{{Name: "web", Desired: spec.DesiredRunning, Attachments: []spec.Attachment{{Network: "n", Iface: "eth0"}}}}
 	want := []string{
 		"networks APP and app have one name but for upper and lower case: each gives all of them",
-		"service WEB and task web both have the name web on network app",
 		"service web and task web both have the name web on network app",
-		"services WEB and web have one name but for upper and lower case: each gives all of them",
 		"the name of service 123 is the address 0.0.0.123 to programs",
 	}
-	if !slices.Equal(got, want) {
+	if got := Clashes(nil, networks, services, tasks); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
-	c.checkReplay(len(c.log) / 2)
-	c.must(Command{RemoveService: &RemoveService{Ref: "WEB"}})
-	c.settle()
-	c.checkReplay()
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -30,7 +31,7 @@ type nameScopes struct{ s *State }
 // follow brings the scope of a service in line with its spec. The names of old stay private, because a rollback
 // brings them back.
 func (n nameScopes) follow(v *service, old spec.ServiceSpec) {
-	if n.s.rules < spec.LevelTeams {
+	if n.s.rules < levels.V0_4 {
 		return
 	}
 	v.Names.Stack = spec.StackOf(v.Spec.Labels)
@@ -59,7 +60,7 @@ func (n nameScopes) hide(names []Private, changed *spec.Service) {
 	}
 }
 
-// begin gives the services of stacks their scopes, when the cluster reaches spec.LevelTeams.
+// begin gives the services of stacks their scopes, when the cluster reaches levels.V0_4.
 func (n nameScopes) begin() {
 	foreign := ForeignNames(n.s.EachService(), n.s.EachSingleTask())
 	for _, id := range slices.Sorted(maps.Keys(n.s.services)) {

@@ -6,10 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// teams is a cluster with one node, the networks proxy and own, and the level before spec.LevelTeams.
+// teams is a cluster with one node, the networks proxy and own, and the level before levels.V0_4.
 type teams struct {
 	*testing.T
 	st *State
@@ -17,7 +18,7 @@ type teams struct {
 
 func newTeams(t *testing.T) teams {
 	c := teams{t, New()}
-	c.apply(Command{InitCluster: &InitCluster{Cluster: Cluster{ID: "cluster"}, DefaultNetwork: spec.NewID(), Level: spec.LevelTeams - 1}})
+	c.apply(Command{InitCluster: &InitCluster{Cluster: Cluster{ID: "cluster"}, DefaultNetwork: spec.NewID(), Level: levels.V0_4 - 1}})
 	c.apply(Command{UpsertNode: &UpsertNode{Node: spec.Node{ID: "node", Name: "node", Role: spec.RoleManager, Level: Level,
 		Addr: netip.MustParseAddr("192.0.2.1"), ControlPort: 1, GossipPort: 2, Containers: true}}})
 	for _, name := range []string{"proxy", "own"} {
@@ -61,7 +62,7 @@ func TestUpgradeKeepsTheTargetsOfNames(t *testing.T) {
 	if v, _ := c.st.Service("b_web"); !v.Names.Equal(spec.NameScope{}) {
 		t.Errorf("before the upgrade, b_web has %+v", v.Names)
 	}
-	c.apply(Command{RaiseLevel: &RaiseLevel{Level: spec.LevelTeams}})
+	c.apply(Command{RaiseLevel: &RaiseLevel{Level: levels.V0_4}})
 	c.apply(Command{UpdateService: &UpdateService{Ref: "b_web", Replicas: new(2)}})
 	c.create(c.service("b_new", "proxy", "own"))
 	for name, kept := range map[string][]string{"a_db": nil, "b_db": nil, "b_web": {"db"}, "b_api": nil, "b_new": nil} {

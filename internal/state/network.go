@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/ipam"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -92,7 +93,7 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	if n.Driver == "" {
 		n.Driver = spec.DriverOverlay
 	}
-	if !n.Wired() || n.OnLAN() && s.rules < spec.LevelLAN {
+	if !n.Wired() || n.OnLAN() && s.rules < levels.V0_4 {
 		return Result{Err: failf(ErrInvalid, "network %s: driver %q is unknown: use %s, %s, %s or %s", n.Name, n.Driver,
 			spec.DriverOverlay, spec.DriverBridge, spec.DriverMacvlan, spec.DriverIPVLAN)}
 	}

@@ -56,7 +56,7 @@ func (s *State) upsertNode(c *UpsertNode) Result {
 		next.Encrypts, next.EncryptsWhy, next.EncryptionKeys = in.Encrypts, in.EncryptsWhy, in.EncryptionKeys
 		next.VolumePlugins, next.Mesh = in.VolumePlugins, in.Mesh
 		next.DiskFault, next.DiskFaultSince = in.DiskFault, in.DiskFaultSince
-		if s.rules >= LevelPaths {
+		if s.rules >= levels.V0_4 {
 			next.ListenAddr, next.DataPathAddr = in.ListenAddr, in.DataPathAddr
 		}
 		s.renameNode(n, next.Name)
@@ -171,7 +171,7 @@ func (s *State) setNode(n *node, next spec.Node) {
 	}
 	n.Node = next
 	s.surroundings.note(n)
-	if down := next.Status == spec.NodeDown; s.rules >= LevelPaths && down != (was.Status == spec.NodeDown) {
+	if down := next.Status == spec.NodeDown; s.rules >= levels.V0_4 && down != (was.Status == spec.NodeDown) {
 		for id := range n.networks {
 			if down {
 				s.networks[id].hostLeft(s.seq)
@@ -200,8 +200,8 @@ func (s *State) nextNumber() (int, bool) {
 func (s *State) returned(n *node) {
 	for _, t := range n.tasks { // independent of each other: of one slot's tasks only one can be revived, see below
 		if t.Status.State == spec.TaskLost && !t.Status.Released && s.revivable(t) && !s.rival(t) {
-			// Nodes below levels.Volumes may not say when they have told all.
-			if t.Status.State = spec.TaskAssigned; s.rules < spec.LevelRules || n.Level < levels.Volumes {
+			// Nodes below levels.V0_3 may not say when they have told all.
+			if t.Status.State = spec.TaskAssigned; s.rules < levels.V1_0 || n.Level < levels.V0_3 {
 				t.Status.State = max(t.was, spec.TaskAssigned)
 			}
 			t.explain(s.rules, spec.Cause{})
@@ -376,7 +376,7 @@ func (s *State) removeNode(c *RemoveNode) Result {
 	s.unnameNode(n.Name, n.ID)
 	s.changed, s.listed = s.index, s.index
 	s.event("node", "remove", n.ID, n.Name)
-	if s.rules >= levels.Engines {
+	if s.rules >= levels.V1_0 {
 		s.reindex() // so that it hosts no network
 		s.removeNetworksOf(n.ID)
 	}

@@ -30,7 +30,7 @@ func (s *State) occupied(v *service, slot int, but *task) bool {
 			return true
 		}
 	}
-	if s.level < LevelData {
+	if s.level < levels.V0_4 {
 		return false
 	}
 	for _, o := range s.removed { // and so has a renamed one
@@ -75,7 +75,7 @@ func predecessors(removed map[string]*service, name string, same func(a, b strin
 // succeeds reports whether a service's tasks wait for those of a removed service with its name. These may have its
 // volumes, its ports and its addresses.
 func (s *State) succeeds(v *service) bool {
-	return s.level >= levels.Successor && predecessors(s.removed, v.Spec.Name, s.sameName) > 0
+	return s.level >= levels.V1_0 && predecessors(s.removed, v.Spec.Name, s.sameName) > 0
 }
 
 // writeSame reports whether two templates write to the same directory or named volume.

@@ -18,7 +18,7 @@ func (s *State) checkOwner(c *CreateTask, n *node) error {
 	if c.Node == "" || c.Later {
 		return failf(ErrInvalid, "task %s: a container of another program runs already: give its node", c.Name)
 	}
-	if n.Level < levels.Owners {
+	if n.Level < levels.V0_2 {
 		return failf(ErrLevel, "task %s: node %s has feature level %d, which can't attach containers of other programs: upgrade Shoal there", c.Name, n.Name, n.Level)
 	}
 	if level, what := o.NeedsLevel(); level > min(n.Level, s.rules) {

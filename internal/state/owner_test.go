@@ -41,7 +41,7 @@ func TestForeignTask(t *testing.T) {
 	if err != nil || len(a.Tasks) != 1 || a.Tasks[0].Spec.Owner != owner("c1") {
 		t.Errorf("its node gets %+v, %v", a.Tasks, err)
 	}
-	if level, what := (Command{CreateTask: &CreateTask{Spec: spec.TaskSpec{Owner: owner("c1")}}}).Need(); level != levels.Owners {
+	if level, what := (Command{CreateTask: &CreateTask{Spec: spec.TaskSpec{Owner: owner("c1")}}}).Need(); level <= levels.V0_1 {
 		t.Errorf("needs level %d for %s", level, what)
 	}
 

@@ -28,7 +28,7 @@ func (r resting) parkedAt(a netip.Addr) int {
 // park has some slots give up their addresses until they return.
 func (sa slotAddrs) park(v *service, gone func(spec.SlotAddrs) bool) {
 	for _, k := range v.SlotAddrs {
-		if sa.rules < levels.Parking || k.Slot == anySlot || !gone(k) {
+		if sa.rules < levels.V1_0 || k.Slot == anySlot || !gone(k) {
 			continue
 		}
 		r := &sa.networks[k.Network].resting

@@ -66,7 +66,7 @@ func (p *planner) remove(sv *servicePlan, sp *slotPlan) {
 
 // op adds an operation. Unless that has a message, it gets the text of its cause.
 func (p *planner) op(o ScheduleOp) {
-	o.Message, o.Cause = cmp.Or(o.Message, cause.Text(o.Cause)), cause.At(p.s.level, o.Cause)
+	o.Message = cmp.Or(o.Message, cause.Text(o.Cause))
 	p.ops = append(p.ops, o)
 }
 

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -287,7 +288,7 @@ func (s *State) setPorts(v *service, ports []spec.Port, ingress string) {
 	}
 	s.indexPorts(v.Spec.Name, v.Ports, ports)
 	v.Ports, v.Ingress, v.MoreIngress = ports, ingress, nil
-	if s.rules >= LevelPaths && slices.ContainsFunc(ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) {
+	if s.rules >= levels.V0_4 && slices.ContainsFunc(ports, func(p spec.Port) bool { return p.Mode != spec.PortHost }) {
 		v.MoreIngress = otherVersion(s.networks, v.Spec, s.networks[ingress])
 	}
 	for _, id := range v.Ingresses() {

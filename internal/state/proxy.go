@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
-	"github.com/shoalnet/shoal/internal/model/routeopt"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -39,15 +38,12 @@ func (s *State) RunsProxy(nodeID string) bool {
 	return n != nil && !n.expelled && s.routing.proxyOn(n, s.proxy.Proxy).RunsOn(n.Node)
 }
 
-// proxyOn returns the proxy's settings as a node gets them. A node that was downgraded would serve routes without the
+// proxyOn returns the proxy's settings as a node gets them. An older node would serve routes without the
 // protection of their options, so it gets a constraint that it doesn't meet.
 func (x *routing) proxyOn(n *node, p spec.Proxy) spec.Proxy {
 	newer := x.needs[min(max(n.Level, 0), levels.Current)+1:]
 	if slices.ContainsFunc(newer, func(routes int) bool { return routes > 0 }) {
 		p.Constraints = append(slices.Clip(p.Constraints), "node.id!="+n.ID)
-	}
-	if slices.Max(x.needs[levels.ClientCAs:]) > 0 {
-		p.Constraints = append(slices.Clip(p.Constraints), routeopt.NeedsClientCAs)
 	}
 	return p
 }
@@ -60,7 +56,7 @@ func (s *State) updateProxy(c *UpdateProxy) Result {
 		return Result{Err: failf(ErrInvalid, "%w", err)}
 	}
 	if len(c.Settings.Proxy.Trusted) > 0 {
-		if err := allNodesKnow(s.order, spec.LevelRouteOptions, "trusted proxies"); err != nil {
+		if err := allNodesKnow(s.order, levels.V0_4, "trusted proxies"); err != nil {
 			return Result{Err: err}
 		}
 	}

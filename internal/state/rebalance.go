@@ -45,8 +45,6 @@ func (s *State) Unmoved(ref string) string {
 	case v.Spec.Replicas > 1 && len(s.volumes.boundTo(v, 1)) > 0:
 		why = "its replicas stay with their data"
 	case v.Spec.Replicas > 1:
-	case s.level < levels.Outcome:
-		why = fmt.Sprintf("a single replica moves only when all managers have feature level %d", levels.Outcome)
 	default:
 		if _, why = crowded(newPlanner(s, 0), v); why == "" {
 			return ""
@@ -96,7 +94,7 @@ func (s *State) uneven(v *service) ([]*task, error) {
 		}
 	}
 	choose := p.surplus
-	if s.rules < levels.EvenOut {
+	if s.rules < levels.V0_3 {
 		choose = p.moves
 	}
 	if v.storage != nil && !v.hasSlotData() {
@@ -112,7 +110,7 @@ func (s *State) uneven(v *service) ([]*task, error) {
 	return moved, nil
 }
 
-// moves returns the replicas to replace below levels.EvenOut.
+// moves returns the replicas to replace below levels.V0_3.
 func (p *planner) moves(sv *servicePlan, at [][]*task) []*task {
 	// Group by group of the outermost preference, then within each, at last node by node.
 	each := make([]int, len(p.nodes))

@@ -30,7 +30,7 @@ func TestRecordedUpgrades(t *testing.T) {
 		ops, next := Plan(released, now)
 		settled := len(ops) == 0 && next == 0
 
-		guarded := s.Level() >= levels.Data
+		guarded := s.Level() >= levels.V0_4
 		raiseRecorded(t, s, levels.Current)
 		if node := s.order[0].ID; !guarded && s.VolumesIndex(node) != s.Index() {
 			t.Errorf("node %s isn't told to ask which volumes it must guard", node)

@@ -230,17 +230,3 @@ func TestCertificateOutlastsItsRoute(t *testing.T) {
 		t.Errorf("left: %v", hosts)
 	}
 }
-
-// An older node lacks the rules by which replies find their way back to the proxy.
-func TestRoutedReplicasAvoidOlderNodes(t *testing.T) {
-	c := newCluster(t)
-	nodes := c.joinAll(2)
-	older, _ := c.s.NodeByID(nodes[1].id)
-	older.Level = spec.LevelRoutes - 1
-	c.must(Command{UpsertNode: &UpsertNode{Node: older}})
-	c.mustRespecify("shop", routed("a.test:80"), func(sp *spec.ServiceSpec) { sp.Replicas = 4 })
-	c.settle()
-	if on := c.s.TasksOfNode(nodes[0].id); len(on) != 4 || c.s.RunsProxy(nodes[1].id) {
-		t.Errorf("the older node has a replica or the proxy:\n%s", c.dump())
-	}
-}

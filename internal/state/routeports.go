@@ -77,7 +77,7 @@ func (x *routing) owner(p spec.Port, floating, self string, services map[string]
 // checkRouteLevel refuses routes whose options a node would ignore.
 func checkRouteLevel(nodes []*node, routes []spec.Route) error {
 	for _, r := range routes {
-		if level, what := r.NeedsLevel(); level >= levels.Door {
+		if level, what := r.NeedsLevel(); level >= levels.V1_0 {
 			if err := allNodesKnow(nodes, level, "the "+what+" of route "+r.Name()); err != nil {
 				return err
 			}
@@ -86,7 +86,7 @@ func checkRouteLevel(nodes []*node, routes []spec.Route) error {
 	if !slices.ContainsFunc(routes, func(r spec.Route) bool { return r.Options != "" || r.Host == routeoptions.AnyHost }) {
 		return nil
 	}
-	return allNodesKnow(nodes, levels.RouteOptions, "the options of routes")
+	return allNodesKnow(nodes, levels.V0_4, "the options of routes")
 }
 
 // allNodesKnow refuses a setting of a feature level while a node is below that.

@@ -120,7 +120,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if v == nil || v.Spec.Global() && s.numbers[t.Slot] != op.Node {
 			return false
 		}
-		if s.rules >= levels.Swarm && s.occupied(v, t.Slot, t) {
+		if s.rules >= levels.V0_2 && s.occupied(v, t.Slot, t) {
 			return false
 		}
 		if t.Node != "" || t.Desired != spec.DesiredRunning || !s.volumes.accepts(v, t.Slot, n) || s.assign(t, n, taskNetworks(v.Spec)) != nil {
@@ -136,7 +136,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		return true
 	case OpFetch:
 		n := s.nodes[op.Node]
-		if t.Node != "" || n == nil || s.rules < spec.LevelRules {
+		if t.Node != "" || n == nil || s.rules < levels.V1_0 {
 			return false
 		}
 		s.fetches.begin(t.ID, n.ID)
@@ -202,7 +202,7 @@ func (s *State) createReplica(v *service, op ScheduleOp, now int64) bool {
 		}
 		name = fmt.Sprintf("%s.%s.%s", v.Spec.Name, home.ID, op.Task)
 	}
-	if s.rules >= levels.Swarm && op.Node != "" && s.occupied(v, op.Slot, nil) {
+	if s.rules >= levels.V0_2 && op.Node != "" && s.occupied(v, op.Slot, nil) {
 		return false
 	}
 	if s.checkID("task", op.Task) != nil || (op.Node != "" && !s.volumes.accepts(v, op.Slot, n)) {

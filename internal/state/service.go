@@ -40,7 +40,7 @@ func (s *State) createService(c *CreateService) Result {
 		}
 		return Result{Err: err}
 	}
-	if ending > 0 && s.rules < levels.Successor {
+	if ending > 0 && s.rules < levels.V1_0 {
 		return refuse(nil)
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
@@ -267,7 +267,7 @@ func (s *State) updateService(c *UpdateService) Result {
 	if c.KeepPreviousSize {
 		v.keepPreviousSize(before.Previous)
 	}
-	if c.Rollback && s.rules >= levels.Updates {
+	if c.Rollback {
 		v.Update = &spec.UpdateStatus{State: spec.RollbackStarted, StartedAt: c.Now, Since: s.since(), Message: "manually requested rollback"}
 	}
 	noteUpdate(s, &before, &v.Service)
@@ -286,7 +286,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	}
 	for _, as := range [][]spec.NetworkAttachment{v.Spec.Networks, sp.Networks} {
 		if n := s.networks[as[0].Network]; !n.Wired() && sp.Networks[0].Network != v.Spec.Networks[0].Network &&
-			s.rules < spec.LevelTeams {
+			s.rules < levels.V0_4 {
 			return failf(ErrInvalid, "service %s: a running service can't be connected to or disconnected from network %s: create another service", sp.Name, n.Name)
 		}
 	}
@@ -318,10 +318,10 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 		if v.Previous != nil && v.prevRev != 0 && s.sameTemplate(*v.Previous, sp) {
 			v.rev = v.prevRev // what runs of it may stay
 		}
-	} else if s.rules >= levels.Deploy && !samePull(old, sp) && !v.pulled() {
+	} else if s.rules >= levels.V0_3 && !samePull(old, sp) && !v.pulled() {
 		v.rev = s.index // the change may be what its tasks lack
 	}
-	amends := s.rules >= levels.Deploy && v.rev == rev && v.amendedBy(sp)
+	amends := s.rules >= levels.V0_3 && v.rev == rev && v.amendedBy(sp)
 	s.touch(v.Spec.Networks)
 	s.touch(sp.Networks)
 	v.Spec, v.VIPs = sp, vips
@@ -332,7 +332,7 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	jobRuns{s}.follow(v, old, rev, now)
 	nameScopes{s}.follow(v, old)
 	v.forgetCanary()
-	if s.rules >= spec.LevelContainers {
+	if s.rules >= levels.V0_3 {
 		v.Updated = max(v.Updated, now)
 	}
 	v.failsOver = v.failsOver && sp.OnMissingVolume == ""
@@ -342,23 +342,23 @@ func (s *State) respec(v *service, next spec.ServiceSpec, now int64) error {
 	s.setPorts(v, ports, ingress)
 	s.reroute(v, old.Routes, sp.Routes)
 	s.bindService(v)
-	if s.rules >= levels.Deploy {
+	if s.rules >= levels.V0_3 {
 		s.retell(v)
 	}
 	joins := false
-	if s.rules >= levels.Outcome && s.sameTemplate(old, sp) {
+	if s.rules >= levels.V1_1 && s.sameTemplate(old, sp) {
 		joins = v.joinUpdate(old)
 	}
 	if amends {
 		v.renewPrevious(old)
-	} else if s.rules >= levels.Updates && !joins {
+	} else if !joins {
 		v.Previous, v.prevRev = &old, rev
 	}
 	if joins && v.rev == rev {
 		if v.Update.Paused() {
 			v.resume(now)
 		}
-	} else if s.rules >= levels.Updates && (!amends || v.Update.Paused()) {
+	} else if !amends || v.Update.Paused() {
 		v.Update = nil
 		if s.dirty(v) && !sp.Job() && !v.Canary.Active() { // a job begins anew
 			v.Update = &spec.UpdateStatus{State: spec.Updating, StartedAt: now, Since: s.since(), Message: "update in progress"}
@@ -379,7 +379,7 @@ func (s *State) rewireAll(v *service, sp spec.ServiceSpec, u *undo) error {
 	want := taskNetworks(sp)
 	onLAN := len(lansAmong(s.networks, want)) > 0
 	for _, t := range v.tasks {
-		if n := s.nodes[t.Node]; onLAN && n != nil && n.Level < spec.LevelLAN {
+		if n := s.nodes[t.Node]; onLAN && n != nil && n.Level < levels.V0_4 {
 			continue // its node would take the LAN for an overlay, so it is replaced
 		}
 		if t.holds() && t.Live() && unwired(t.wants()) == unwired(want) { // the others are replaced

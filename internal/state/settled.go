@@ -52,7 +52,7 @@ func (pl *Planner) Plan(s *State, now int64) (ops []ScheduleOp, next int64) {
 	slices.SortFunc(vs, olderFirst)
 	p.bookRooms(vs)
 	pl.open = map[*service]bool{} // a map that once was large stays slow to walk
-	looksUp := len(vs) > 0 && mixed(s.order, s.level)
+	looksUp := len(vs) > 0 && mixed(s.order)
 	for _, v := range vs {
 		if p.full() || looksUp && s.variants.awaited(v) {
 			pl.open[v] = true

@@ -30,7 +30,7 @@ func (s *State) sharing(c CreateTask) (CreateTask, error) {
 			return fail("--network container:%s: that task was removed", c.Spec.NetworkOf)
 		}
 	}
-	if c.Later && s.rules >= levels.Sharing && s.nodes[other.Node] != nil { // the other must run only at the start
+	if c.Later && s.rules >= levels.V1_1 && s.nodes[other.Node] != nil { // the other must run only at the start
 		err = other.notForeign("share the network of")
 	} else {
 		err = s.shareable(c.Name, other)

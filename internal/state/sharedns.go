@@ -26,7 +26,7 @@ func (s *State) sharingNamespaces(c CreateTask) (*CreateTask, error) {
 			return fail(ErrInvalid, "task %s has no node: name a container that runs", other.Name)
 		case c.Node != "" && asked != n:
 			return fail(ErrInvalid, "task %s is on node %s: create both containers there", other.Name, n.Name)
-		case n.Level < levels.Sharing:
+		case n.Level < levels.V1_1:
 			return fail(ErrLevel, "node %s has feature level %d, which can't share this namespace: upgrade Shoal there", n.Name, n.Level)
 		}
 		*ns.Of, c.Node = other.ID, n.ID

@@ -14,7 +14,7 @@ func (s *State) checkStopping(t *task, how *spec.Stopping) error {
 	if err := how.Validate(); err != nil {
 		return failf(ErrInvalid, "task %s: %w", t.Name, err)
 	}
-	if s.rules < levels.Swarm && !spec.PlainSignal(how.Signal) {
+	if s.rules < levels.V0_2 && !spec.PlainSignal(how.Signal) {
 		n, _ := spec.ParseSignal(how.Signal)
 		return failf(ErrLevel, "task %s: signal %s needs all managers at feature level 5: use its number, %d", t.Name, how.Signal, n)
 	}
@@ -24,7 +24,7 @@ func (s *State) checkStopping(t *task, how *spec.Stopping) error {
 // checkStopSignal judges the stop signal of a new spec. One that a cluster has from
 // before, as was, stays.
 func (s *State) checkStopSignal(was, now string) error {
-	if s.rules < levels.Swarm || was == now {
+	if s.rules < levels.V0_2 || was == now {
 		return nil
 	}
 	if _, err := spec.ParseSignal(now); err != nil {

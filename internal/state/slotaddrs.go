@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -105,7 +106,7 @@ func (sa slotAddrs) onLAN(v *service) bool {
 
 // behind returns the names of the nodes that can't tell which of two tasks has an address.
 func (sa slotAddrs) behind() (names []string) {
-	for _, n := range sa.env.NodesWhere(func(n *spec.Node) bool { return n.Level < spec.LevelStableAddresses }) {
+	for _, n := range sa.env.NodesWhere(func(n *spec.Node) bool { return n.Level < levels.V0_4 }) {
 		names = append(names, n.Name)
 	}
 	return names
@@ -113,7 +114,7 @@ func (sa slotAddrs) behind() (names []string) {
 
 // begin gives a new service the default, if it applies.
 func (sa slotAddrs) begin(v *service) {
-	v.StableByDefault = sa.rules >= spec.LevelStableAddresses && sa.suitsStable(v) && len(sa.behind()) == 0
+	v.StableByDefault = sa.rules >= levels.V0_4 && sa.suitsStable(v) && len(sa.behind()) == 0
 }
 
 // prepare checks a service's next spec, and takes the addresses that it chooses. u undoes that.
@@ -125,7 +126,7 @@ func (sa slotAddrs) prepare(v *service, next spec.ServiceSpec, u *undo) error {
 	if next.AsksStableAddresses() && !v.Stable {
 		if behind := sa.behind(); len(behind) > 0 {
 			return failf(ErrLevel, "service %s: stable addresses need feature level %d on all nodes: upgrade Shoal on %s",
-				next.Name, spec.LevelStableAddresses, spec.Few(behind))
+				next.Name, levels.V0_4, spec.Few(behind))
 		}
 	}
 	had := v.SlotAddrs

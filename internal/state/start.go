@@ -56,7 +56,7 @@ func (s *State) startTask(c *StartTask) Result {
 	if n.Status == spec.NodeDown {
 		return Result{Err: failf(ErrInvalid, "task %s: node %s is down", t.Name, n.Name)}
 	}
-	if n.Level < levels.Starts {
+	if n.Level < levels.V0_1 {
 		return Result{Err: failf(ErrLevel, "task %s: node %s has feature level %d, which can't restart tasks: upgrade Shoal there", t.Name, n.Name, n.Level)}
 	}
 	if id := t.Spec.NetworkOf; id != "" {
@@ -192,7 +192,7 @@ func (s *State) updateTask(c *UpdateTask) Result {
 	if err := t.notForeign("update"); err != nil {
 		return Result{Err: err}
 	}
-	if n := s.nodes[t.Node]; n != nil && n.Level < levels.Swarm {
+	if n := s.nodes[t.Node]; n != nil && n.Level < levels.V0_2 {
 		return Result{Err: failf(ErrLevel, "task %s: node %s has feature level %d, which can't update tasks: upgrade Shoal there", t.Name, n.Name, n.Level)}
 	}
 	next := t.Spec.Clone()

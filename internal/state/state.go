@@ -65,7 +65,7 @@ type State struct {
 	stirsFrom uint64     // stirs tells all of the time after this index
 	listed    uint64     // index of the last change to the list of nodes, but for certificates
 	certified uint64     // index of the last change to a node's certificate
-	hasOld    bool       // a node has a lower feature level than levels.Large
+	hasOld    bool       // a node has a lower feature level than levels.V0_2
 
 	surroundings *surroundings
 	dismissals   dismissals
@@ -102,7 +102,7 @@ type service struct {
 	tasks   []*task // by slot, then age
 	stirred uint64  // index of the last change to it or its tasks
 	past    jobPast
-	// failsOver: it was stored before levels.Volumes, and nobody has set OnMissingVolume since.
+	// failsOver: it was stored before levels.V0_3, and nobody has set OnMissingVolume since.
 	failsOver bool
 	storage   *storage // nil below levels.V1_2
 	isCanary  bool     // it is the copy that newVersion returns
@@ -211,18 +211,14 @@ func (s *State) Network(ref string) (spec.Network, error) {
 }
 
 func (s *State) network(ref string) (*network, error) {
-	byID := s.networks[ref]
-	if byID != nil && s.idFirst(true) {
-		return byID, nil
+	if n := s.networks[ref]; n != nil {
+		return n, nil
 	}
 	if id, ok := s.netNames[ref]; ok {
 		return s.networks[id], nil
 	}
 	if n, err := bridgeNamed(s.networks, ref); n != nil || err != nil {
 		return n, err
-	}
-	if byID != nil {
-		return byID, nil
 	}
 	return byPrefix("network", ref, s.networks, nil)
 }
@@ -249,7 +245,7 @@ func (s *State) Service(ref string) (spec.Service, error) {
 }
 
 func (s *State) service(ref string) (*service, error) {
-	if v := s.services[ref]; v != nil && !v.removed && s.idFirst(s.svcNames[ref] != "") {
+	if v := s.services[ref]; v != nil && !v.removed {
 		return v, nil
 	}
 	if id, ok := s.svcNames[ref]; ok {
@@ -386,7 +382,7 @@ func (s *State) Task(ref string) (spec.Task, error) {
 }
 
 func (s *State) task(ref string) (*task, error) {
-	if t := s.tasks[ref]; t != nil && s.idFirst(s.taskNames.has(ref)) {
+	if t := s.tasks[ref]; t != nil {
 		return t, nil
 	}
 	if s.taskNames.has(ref) {
@@ -455,7 +451,7 @@ func (s *State) Node(ref string) (spec.Node, error) {
 
 func (s *State) node(ref string) (*node, error) {
 	ids := s.nodeNames[ref]
-	if n := s.nodes[ref]; n != nil && s.idFirst(len(ids) > 0) {
+	if n := s.nodes[ref]; n != nil {
 		return n, nil
 	}
 	if len(ids) == 0 {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -76,7 +77,7 @@ func (s *State) connectable(t *task) error {
 	switch {
 	case t.Live():
 		return nil
-	case s.rules < spec.LevelContainers || t.Desired == spec.DesiredRemove || t.Spec.Owner.Foreign():
+	case s.rules < levels.V0_3 || t.Desired == spec.DesiredRemove || t.Spec.Owner.Foreign():
 		return failf(ErrInvalid, "task %s is not running: it is %s", t.Name, t.Status.State)
 	case s.nodes[t.Node] == nil:
 		return failf(ErrInvalid, "task %s: its node was removed: create a new task with 'shoal run'", t.Name)

@@ -83,7 +83,7 @@ func (x *surroundings) nodes(match func(netip.Prefix) bool) (names []string) {
 // owner names the node or floating address that has an address, or returns "".
 func (x *surroundings) owner(a netip.Addr) string {
 	rules, _, floating := x.env.around()
-	if rules < levels.Surroundings {
+	if rules < levels.V1_0 {
 		return ""
 	}
 	if x.addrs[a] > 0 {
@@ -134,7 +134,7 @@ func (n *network) isFree(a netip.Addr) bool {
 
 // nextSubnet returns a subnet of some pools that no node is in. If there is none, it returns one that taken allows.
 func (x *surroundings) nextSubnet(pools []netip.Prefix, bits int, after netip.Prefix, taken []ipam.Block) (netip.Prefix, error) {
-	if rules, _, _ := x.env.around(); rules >= levels.Surroundings {
+	if rules, _, _ := x.env.around(); rules >= levels.V1_0 {
 		all := slices.Clone(taken)
 		for p := range x.subnets {
 			all = append(all, ipam.Block{Prefix: p, Reason: ipam.ByHostRoute})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
-	"github.com/shoalnet/shoal/internal/diagnosis/cause/oldtext"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -203,7 +202,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	if len(c.Docker) > spec.MaxDocker {
 		return Result{Err: failf(ErrInvalid, "task %s: its configuration has more than %d bytes", c.Name, spec.MaxDocker)}
 	}
-	takesLater := c.Later && s.rules >= spec.LevelContainers
+	takesLater := c.Later && s.rules >= levels.V0_3
 	ports, assign := slices.Clone(c.Ports), s.assignLater
 	if takesLater {
 		err = s.checkTaskPorts(c.Name, c.Ports, nets)
@@ -217,7 +216,7 @@ func (s *State) createTask(c *CreateTask) Result {
 	t := &task{seq: s.seq + 1, taskRecord: taskRecord{ID: c.ID, Ports: ports, Name: c.Name, Spec: &ts,
 		Desired: spec.DesiredRunning, Status: spec.TaskStatus{State: spec.TaskAssigned, At: c.Created},
 		Version: s.index, Created: c.Created, Docker: c.Docker, ByWorker: c.ByWorker}}
-	if s.rules >= spec.LevelContainers && slices.ContainsFunc(c.Ports, func(p spec.Port) bool { return p.Published == 0 }) {
+	if s.rules >= levels.V0_3 && slices.ContainsFunc(c.Ports, func(p spec.Port) bool { return p.Published == 0 }) {
 		t.asked = slices.Clone(c.Ports)
 	}
 	if err := assign(t, n, nets); err != nil {
@@ -398,7 +397,7 @@ func (s *State) free(t *task) {
 	if t.holds() {
 		for _, a := range t.Attachments {
 			s.release(a.Network, a.Addrs, t.holder())
-			if w := s.networks[a.Network]; w != nil && s.rules >= LevelPaths {
+			if w := s.networks[a.Network]; w != nil && s.rules >= levels.V0_4 {
 				w.rest(s.services[t.Service].unkept(t, a), t.seq)
 			}
 		}
@@ -439,15 +438,19 @@ func (s *State) revivable(t *task) bool {
 
 // explain sets a task's message, and its cause if the rules of that level store it.
 func (t *task) explain(rules int, why spec.Cause) {
-	t.Status.Message, t.Status.Cause = cause.Text(why), cause.At(rules, why)
+	if rules < levels.V0_4 {
+		t.Status.Message, t.Status.Cause = cause.Text(why), spec.Cause{}
+		return
+	}
+	t.Status.Message, t.Status.Cause = cause.Text(why), why
 }
 
 // why returns the cause of a task's message.
-func (t *task) why() spec.Cause { return oldtext.Task(t.Status.Cause, t.Status.Message) }
+func (t *task) why() spec.Cause { return guessCause(t.Status.Cause, t.Status.Message) }
 
 // publicWhy returns the task's message for a text that all users get. It points to the rest, if there is more.
 func (t *task) publicWhy() string {
-	text := cause.Text(oldtext.Public(t.Status.Cause, t.Status.Message))
+	text := cause.Text(cause.Public(guessSafely(t.Status.Cause, t.Status.Message)))
 	if text != t.Status.Message {
 		text += " (see 'shoal svc ps " + t.ServiceName() + "')"
 	}
@@ -473,7 +476,7 @@ func (q Data) Unconfirmed(node string) bool {
 
 // lose marks a task of a node that is down.
 func (s *State) lose(t *task, now int64) {
-	if t.ended = now; s.rules < spec.LevelRules || !t.unconfirmed() {
+	if t.ended = now; s.rules < levels.V1_0 || !t.unconfirmed() {
 		t.was = t.Status.State
 	}
 	t.Status.State = spec.TaskLost
@@ -494,7 +497,7 @@ func (s *State) Gave(e spec.Endpoint) bool {
 	if t == nil || !t.holds() || t.Node != e.Node || t.Name != e.TaskName {
 		return false
 	}
-	if t.ByWorker && !e.ByWorker && (e.Network == s.defaultNet || s.level >= levels.ServicesFirst) {
+	if t.ByWorker && !e.ByWorker {
 		return false
 	}
 	return slices.ContainsFunc(t.Attachments, func(a spec.Attachment) bool {

@@ -17,7 +17,7 @@ import (
 // sameTemplate tells whether tasks made from a are as tasks made from b.
 // Tasks change their networks while they run, except for host and none.
 func (s *State) sameTemplate(a, b spec.ServiceSpec) bool {
-	if s.rules >= levels.Deploy {
+	if s.rules >= levels.V0_3 {
 		a.Task, b.Task = noticeable(a.Task), noticeable(b.Task)
 	}
 	return a.ForceUpdate == b.ForceUpdate && unwired(a.Networks) == unwired(b.Networks) && sameJSON(a.Task, b.Task)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -76,14 +75,12 @@ func TestOnlyNoticeableChangesReplaceTasks(t *testing.T) {
 		"swapped secrets":    {func(t task) { t.Secrets[0].Target, t.Secrets[1].Target = "a", "b" }, true},
 		"digest":             {func(t task) { t.Image += "00" }, true},
 	} {
-		for _, level := range []int{levels.Deploy - 1, levels.Deploy} {
-			c := richService(t, level)
-			before := c.liveIDs("web")
-			c.respec("web", func(sp *spec.ServiceSpec) { k.change(&sp.Task) })
-			c.settle()
-			if got, want := !slices.Equal(before, c.liveIDs("web")), k.replaces || level < levels.Deploy; got != want {
-				t.Errorf("%s, level %d: tasks replaced: %t, want %t", name, level, got, want)
-			}
+		c := richService(t, Level)
+		before := c.liveIDs("web")
+		c.respec("web", func(sp *spec.ServiceSpec) { k.change(&sp.Task) })
+		c.settle()
+		if got := !slices.Equal(before, c.liveIDs("web")); got != k.replaces {
+			t.Errorf("%s: tasks replaced: %t, want %t", name, got, k.replaces)
 		}
 	}
 }

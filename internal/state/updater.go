@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -104,9 +103,6 @@ func (p *planner) past(at, d int64) (until int64, past bool) {
 
 // since is what an update that begins now notes.
 func (s *State) since() uint64 {
-	if s.rules < levels.Health {
-		return 0
-	}
 	return s.seq
 }
 

@@ -3,6 +3,7 @@ package state
 import (
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -26,10 +27,10 @@ func TestNewValues(t *testing.T) {
 		sp := svcSpec("new", 1)
 		change(&sp)
 		cmd := Command{CreateService: &CreateService{ID: c.id("svc"), Spec: sp, Created: c.now}}
-		if level, got := cmd.Need(); level != 5 || got != "create_service.spec."+what {
+		if level, got := cmd.Need(); level != levels.V0_2 || got != "create_service.spec."+what {
 			t.Errorf("%s: level %d for %q", what, level, got)
 		}
-		wantErr(t, c.apply(cmd).Err, ErrLevel, what+" needs all managers at feature level 5")
+		wantErr(t, c.apply(cmd).Err, ErrLevel, what+" needs all managers at feature level 7")
 	}
 	sp := svcSpec("old", 1)
 	sp.Constraints = []string{"node.labels.disk==ssd"}
@@ -38,8 +39,8 @@ func TestNewValues(t *testing.T) {
 	if len(c.live(old.ID)) > 0 {
 		t.Error("case does not matter at level 4")
 	}
-	c.must(Command{RaiseLevel: &RaiseLevel{Level: 5}})
-	c.level = 5
+	c.must(Command{RaiseLevel: &RaiseLevel{Level: levels.V0_2}})
+	c.level = levels.V0_2
 	c.settle()
 	c.wantSpread(old.ID, map[string]int{"n1": 1})
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -110,10 +109,10 @@ func runsVariant(node string, platforms []string) bool {
 	return spec.OnPlatform(platforms, node) || spec.OnPlatform(platforms, cmp.Or(narrower[node], node))
 }
 
-// mixed reports whether nodes have different platforms, and a cluster of this level can store those of images.
-func mixed(nodes []*node, level int) bool {
+// mixed reports whether nodes have different platforms.
+func mixed(nodes []*node) bool {
 	first := ""
-	return level >= levels.Variants && slices.ContainsFunc(nodes, func(n *node) bool {
+	return slices.ContainsFunc(nodes, func(n *node) bool {
 		first = cmp.Or(first, n.Platform)
 		return n.Platform != "" && n.Platform != first
 	})
@@ -128,7 +127,7 @@ type UnknownImage struct {
 
 // UnknownImages returns the images whose platforms matter, and aren't known.
 func UnknownImages(s *State) []UnknownImage {
-	if !mixed(s.order, s.level) {
+	if !mixed(s.order) {
 		return nil
 	}
 	found := map[string]UnknownImage{}

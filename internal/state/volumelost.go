@@ -24,9 +24,6 @@ type Guard struct {
 func (v *service) waitsForLost() bool { return v.waitsForData() && !v.HasEarlierRules() }
 
 func (vs *volumes) guards(node string) (out []Guard) {
-	if !vs.followsData() {
-		return nil
-	}
 	held, global := vs.heldOn(node), vs.ofGlobalServices(node)
 	for _, name := range slices.Sorted(maps.Keys(vs.byNode[node])) {
 		if spec.IsDirectory(name) {

@@ -191,7 +191,7 @@ func (vs *volumes) replicasAt(v *service, vol *volume, node string) (out []repli
 
 func (vs *volumes) move(c *MoveVolume) Result {
 	if !vs.tracked() {
-		return Result{Err: failf(ErrLevel, "moving a volume needs all managers at feature level %d", levels.Volumes)}
+		return Result{Err: failf(ErrLevel, "moving a volume needs all managers at feature level %d", levels.V0_3)}
 	}
 	if c.GiveUp {
 		return vs.giveUp(c.Name, c.From)

@@ -211,7 +211,7 @@ func (p *planner) sourceObstacle(m *spec.VolumeMove) string {
 			return fmt.Sprintf("volume %s has options, so its files are on another file system", name)
 		}
 	}
-	if from.Level < levels.Volumes {
+	if from.Level < levels.V0_3 {
 		return from.Name + " runs a version that can't move volumes: upgrade Shoal there"
 	}
 	for _, t := range p.s.volumes.holders(m.From, m.Volumes...) {
@@ -251,7 +251,7 @@ func (p *planner) targetObstacle(m *spec.VolumeMove, plans []*servicePlan, to *n
 		}
 		return to.Name + " " + why
 	}
-	if to.Level < levels.Volumes {
+	if to.Level < levels.V0_3 {
 		return to.Name + " runs a version that can't move volumes: upgrade Shoal there"
 	}
 	for _, name := range m.Volumes {

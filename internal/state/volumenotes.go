@@ -89,9 +89,6 @@ type VolumeWarning struct {
 
 // VolumeWarnings returns all warnings about volumes.
 func (s *State) VolumeWarnings() (out []VolumeWarning) {
-	if !s.volumes.tracked() {
-		return nil
-	}
 	p := newPlanner(s, 0)
 	for _, name := range slices.Sorted(maps.Keys(s.svcNames)) {
 		v := s.serviceNamed(name)

@@ -249,7 +249,7 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 	uses := v.VolumeUses(slot)
 	for _, u := range uses {
 		vol := p.s.volumes.byName[u.Name]
-		if vol != nil && !u.Own && u.Writes && p.s.volumes.followsData() {
+		if vol != nil && !u.Own && u.Writes {
 			// One of several replicas takes the data that is there, so that scaling down can keep it.
 			if first := vol.newest(); len(first) == 1 && first[0].hasData() && sv.counts[p.idx[first[0].Node]] == 0 {
 				add(false, first[0].Node)
@@ -269,12 +269,8 @@ func (p *planner) preferred(sv *servicePlan, slot int, all []data) (out [][]stri
 			add(false, p.nodes[i].ID)
 		}
 	}
-	// The ledger has nothing while older managers are in the cluster, and no source that changes with the node.
-	untracked := !p.s.volumes.tracked() && slices.ContainsFunc(uses, func(u spec.VolumeUse) bool { return u.Writes })
-	if last == nil {
-		return out
-	}
-	if untracked || v.OwnsFiles() || v.aloneOnHost() {
+	// The ledger has no source that changes with the node.
+	if last != nil && (v.OwnsFiles() || v.aloneOnHost()) {
 		add(last.started != 0, last.Node)
 	}
 	return out
@@ -293,7 +289,7 @@ func lastPlaced(v *service, slot int) (last *task) {
 // noteClaims remembers that this plan puts a slot's volumes on a node, for other services with the same volumes.
 func (p *planner) noteClaims(sv *servicePlan, slot, node int) {
 	for _, u := range sv.v.VolumeUses(slot) {
-		if _, ok := p.claims[u.Name]; !ok && p.s.volumes.tracked() {
+		if _, ok := p.claims[u.Name]; !ok {
 			if p.claims == nil {
 				p.claims = map[string]int{}
 			}

@@ -26,7 +26,8 @@ func (q Data) MoveWait(m spec.VolumeMove) Wait { return q.p.moveWait(&m) }
 // majorityWarning says that one node has most of the members of a service with a volume for each. Its Kind is empty
 // if none has, or if the service has only one node to run on.
 func (p *planner) majorityWarning(v *service) VolumeWarning {
-	if v.Spec.Replicas < 3 || v.Spec.Job() || len(p.nodes) < 2 || !p.s.volumes.followsData() || !v.hasSlotVolumes() {
+	hasQuorum := v.Spec.Replicas >= 3 && !v.Spec.Job() && v.hasSlotVolumes()
+	if !hasQuorum || len(p.nodes) < 2 {
 		return VolumeWarning{}
 	}
 	on, volume := map[string]int{}, map[string]string{}

@@ -39,9 +39,6 @@ type FoundVolume struct {
 }
 
 func (vs *volumes) indexOf(node string) uint64 {
-	if !vs.tracked() {
-		return 0
-	}
 	return max(vs.changed[node], vs.restored, 1)
 }
 
@@ -115,7 +112,7 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 		return Result{Err: &NotFoundError{"node", c.Node}}
 	}
 	if !vs.tracked() {
-		return Result{Err: failf(ErrLevel, "reports of volumes need all managers at feature level %d", levels.Volumes)}
+		return Result{Err: failf(ErrLevel, "reports of volumes need all managers at feature level %d", levels.V0_3)}
 	}
 	held := vs.heldOn(n.ID)
 	for _, name := range c.Gone {

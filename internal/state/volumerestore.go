@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -39,7 +40,7 @@ func (vs *volumes) replaceMissed(vol *volume, c *volumeCopy) {
 // mayTakeOver reports whether an import on a node has to be remembered.
 func (vs *volumes) mayTakeOver(name, node string) bool {
 	vol := vs.byName[name]
-	return vs.env.Level() >= spec.LevelRules && vol != nil && len(vol.homes) > 0 && !vol.isHome(node)
+	return vs.env.Level() >= levels.V1_0 && vol != nil && len(vol.homes) > 0 && !vol.isHome(node)
 }
 
 // noteImport records an import, and asks the nodes of the other copies whether replicas run there.

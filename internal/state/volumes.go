@@ -84,7 +84,7 @@ func (s *State) resumeUpdate(v *service, from string, now int64) {
 // replanAll makes the leader plan every service again.
 func (s *State) replanAll() { s.stirred = s.index }
 
-// adoptVolumes fills the ledger from the tasks of a cluster that reaches levels.Volumes. Its services keep failing
+// adoptVolumes fills the ledger from the tasks of a cluster that reaches levels.V0_3. Its services keep failing
 // over.
 func (s *State) adoptVolumes() {
 	for _, v := range s.services {

@@ -46,7 +46,7 @@ func (p *planner) keeper(sv *servicePlan) int {
 	return -1
 }
 
-// older reports whether a service had copy a before copy b. Copies from before LevelData have only their nodes' clocks.
+// older reports whether a service had copy a before copy b. Copies from before levels.V0_4 have only their nodes' clocks.
 func older(a, b *volumeCopy) bool {
 	return a.Extra < b.Extra || a.Extra == b.Extra && a.Created != 0 && a.Created < b.Created
 }

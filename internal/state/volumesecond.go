@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
 // A second writer mounts a volume that another service has written to. It goes to that data or waits: see volumebind.go.
 // With --on-missing-volume empty it may begin a copy elsewhere, which never outranks the first.
 
-func (vs *volumes) knowsSecondWriters() bool { return vs.env.Level() >= spec.LevelRules }
+func (vs *volumes) knowsSecondWriters() bool { return vs.env.Level() >= levels.V1_0 }
 
 func (vs *volumes) isJob(service string) bool {
 	v := vs.env.serviceNamed(service)

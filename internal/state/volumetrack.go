@@ -12,9 +12,9 @@ import (
 
 // This file keeps the ledger up to date as tasks start and end.
 
-func (vs *volumes) tracked() bool { return vs.env.Level() >= levels.Volumes }
+func (vs *volumes) tracked() bool { return vs.env.Level() >= levels.V0_3 }
 
-func (vs *volumes) followsData() bool { return vs.env.Level() >= LevelData }
+func (vs *volumes) followsData() bool { return vs.env.Level() >= levels.V0_4 }
 
 // taskVolumes are the named volumes of a task that has a node.
 type taskVolumes struct {

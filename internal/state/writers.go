@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/spec"
@@ -233,9 +232,6 @@ func (w *writers) explain(l WriterLease) spec.Cause {
 		return waits("%s has booted without seeing its end, and its lease runs out %s after the last renewal", n.Name, wait)
 	case n.Status != spec.NodeDown:
 		return afterOld
-	case n.Level < spec.LevelSingleWriter:
-		return cause.With(waits("%s is down, and its version of Shoal ignores leases", n.Name),
-			cause.Choices, unleasedChoices(n.Name))
 	default:
 		return waits("%s is down, and its lease runs out %s after the last renewal", n.Name, wait)
 	}
@@ -282,8 +278,7 @@ func (ls Leases) Holder(task string) string {
 // or gone.
 func (ls Leases) All() (all, silent []WriterLease) {
 	for _, l := range ls.w.leases {
-		// A node that was downgraded may have started the task without a lease.
-		if n, ok := ls.w.env.NodeByID(l.Node); !ok || l.Abandoned || n.Status == spec.NodeDown && n.Level >= levels.SingleWriter {
+		if n, ok := ls.w.env.NodeByID(l.Node); !ok || l.Abandoned || n.Status == spec.NodeDown {
 			silent = append(silent, l)
 		}
 	}

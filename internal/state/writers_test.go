@@ -184,27 +184,6 @@ func TestWriterAfterTaskWithoutLease(t *testing.T) {
 	}
 }
 
-func TestWriterAndOlderNode(t *testing.T) {
-	c, id, lost := cutWriter(t, nil)
-	for _, n := range c.sorted()[1:] {
-		older := c.s.nodes[n.id].Node
-		older.Level = spec.LevelSingleWriter - 1
-		c.must(Command{UpsertNode: &UpsertNode{Node: older}})
-	}
-	c.down(lost)
-	c.settle()
-	c.runOut()
-	c.settle()
-	c.wantWaiting("ignores leases")
-	c.back(lost)
-	c.scale(id, 0)
-	c.settle()
-	c.scale(id, 1)
-	if c.settle(); len(c.writing()) != 0 {
-		t.Errorf("an older node runs a single writer\n%s", c.dump())
-	}
-}
-
 func TestWriterAfterRecovery(t *testing.T) {
 	c, _, lost := cutWriter(t, nil)
 	old := c.writing()[0]

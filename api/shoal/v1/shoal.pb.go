@@ -19,11 +19,12 @@
 package shoalv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -25151,7 +25152,7 @@ type InfoResponse struct {
 	Level             int32       `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                          // feature level of this build
 	ClusterLevel      int32       `protobuf:"varint,15,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`        // of the cluster, as this node heard last; 0: it has none yet
 	Waiting           []string    `protobuf:"bytes,16,rep,name=waiting,proto3" json:"waiting,omitempty"`                                       // for the cluster to have this build's level: "node2 runs level 1 (v1.2)"
-	LevelBrings       string      `protobuf:"bytes,17,opt,name=level_brings,json=levelBrings,proto3" json:"level_brings,omitempty"`            // what that level brings
+	LevelBrings       string      `protobuf:"bytes,17,opt,name=level_brings,json=levelBrings,proto3" json:"level_brings,omitempty"`            // empty
 	Locked            bool        `protobuf:"varint,18,opt,name=locked,proto3" json:"locked,omitempty"`                                        // this manager waits for the unlock key
 	FastPath          bool        `protobuf:"varint,50,opt,name=fast_path,json=fastPath,proto3" json:"fast_path,omitempty"`                    // packets of established connections pass by the rules
 	FastPathReason    string      `protobuf:"bytes,51,opt,name=fast_path_reason,json=fastPathReason,proto3" json:"fast_path_reason,omitempty"` // why, or why not

@@ -19,10 +19,10 @@ import (
 // The name "web" belongs to another service or task after that change.
 type lostAnswer struct {
 	*fakeAgent
-	then     error
-	old      string
-	refs     []string // of the changes
-	repeated []bool   // whether each change was marked as a repetition
+	then  error
+	old   string
+	refs  []string // of the changes
+	calls []string // the ID of each change
 }
 
 func newLostAnswer(t *testing.T, code connect.Code) (*Client, *lostAnswer) {
@@ -34,7 +34,7 @@ func newLostAnswer(t *testing.T, code connect.Code) (*Client, *lostAnswer) {
 func (l *lostAnswer) change(ctx context.Context, ref string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refs, l.repeated = append(l.refs, ref), append(l.repeated, rpc.Incoming(ctx).Get(peer.RepeatedHeader) != "")
+	l.refs, l.calls = append(l.refs, ref), append(l.calls, rpc.Incoming(ctx).Get(peer.OnceHeader))
 	if len(l.refs) > 1 {
 		return l.then
 	}
@@ -130,7 +130,7 @@ func TestRefusedRepetition(t *testing.T) {
 	}
 }
 
-// TestRepeatedCreation: the leader answers a marked repetition like the first try, so a taken name is definite.
+// TestRepeatedCreation: the leader answers a call with the same ID like the first try, so a taken name is definite.
 func TestRepeatedCreation(t *testing.T) {
 	c, l := newLostAnswer(t, connect.CodeAlreadyExists)
 	_, err := c.CreateService(t.Context(), &shoalv1.ServiceSpec{Name: "web"})
@@ -138,8 +138,8 @@ func TestRepeatedCreation(t *testing.T) {
 		t.Errorf("got %v, want a definite refusal", err)
 	}
 	l.do(func() {
-		if !slices.Equal(l.repeated, []bool{false, true}) || l.refs[0] != l.refs[1] {
-			t.Errorf("IDs %v, marked as repeated: %v", l.refs, l.repeated)
+		if l.calls[0] == "" || l.calls[0] != l.calls[1] || l.refs[0] != l.refs[1] {
+			t.Errorf("the objects' IDs are %v, and the calls' %v", l.refs, l.calls)
 		}
 	})
 }

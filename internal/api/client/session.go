@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/model/calls"
 	"github.com/shoalnet/shoal/internal/peer"
@@ -172,7 +171,7 @@ func afterCut(err error) error {
 
 // sure is repeat for a change whose error says nothing about earlier tries.
 func sure[T any](ctx context.Context, call func(context.Context) (T, error)) (v T, cut bool, err error) {
-	if v, cut, err = repeat(ctx, func(ctx context.Context, _ bool) (T, error) { return call(ctx) }); cut {
+	if v, cut, err = repeat(ctx, call); cut {
 		err = afterCut(err)
 	}
 	return v, cut, err
@@ -180,10 +179,10 @@ func sure[T any](ctx context.Context, call func(context.Context) (T, error)) (v 
 
 // repeat makes a call that may be made twice, until it gets an answer or has waited too long. cut reports
 // whether the answer to an earlier try was lost.
-func repeat[T any](ctx context.Context, call func(ctx context.Context, cut bool) (T, error)) (v T, cut bool, err error) {
+func repeat[T any](ctx context.Context, call func(context.Context) (T, error)) (v T, cut bool, err error) {
 	ctx = oneChange(ctx)
 	for since := time.Now(); ; {
-		v, err = call(ctx, cut)
+		v, err = call(ctx)
 		if !isCut(err) && (!cut || !IsRetryable(err)) {
 			return v, cut, err
 		}
@@ -215,12 +214,7 @@ func (c *Client) unknown(ctx context.Context, err error, what, see string, look 
 func create[Q, A any](ctx context.Context, c *Client, what, see string, msg *Q,
 	call func(context.Context, *Q) (*A, error), look func(context.Context) error,
 ) (*A, error) {
-	resp, cut, err := repeat(ctx, func(ctx context.Context, cut bool) (*A, error) {
-		if cut {
-			ctx = rpc.WithHeader(ctx, peer.RepeatedHeader, "1")
-		}
-		return call(ctx, msg)
-	})
+	resp, cut, err := repeat(ctx, func(ctx context.Context) (*A, error) { return call(ctx, msg) })
 	switch {
 	case err == nil:
 		return resp, nil

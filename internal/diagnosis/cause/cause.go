@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -71,15 +70,4 @@ func Bounded(c spec.Cause) spec.Cause {
 		}
 	}
 	return spec.Cause{Code: c.Code, Args: spec.NewCauseArgs(args)}
-}
-
-// Level is the feature level from which the managers store causes.
-const Level = levels.Causes
-
-// At returns c if a cluster of that feature level stores causes, and otherwise the zero cause.
-func At(level int, c spec.Cause) spec.Cause {
-	if level < Level {
-		return spec.Cause{}
-	}
-	return c
 }

@@ -1,12 +1,11 @@
-// Package upgrade lets services and users keep what their version gave them.
+// Package upgrade tells beforehand what an upgrade to this version changes in a cluster.
 //
 // # Map
 //
 //   - outlook: what shoal upgrade check lists
 //
-// Elsewhere: internal/model/earlier,
-// internal/base/levels, spec/rules.go, internal/control/level.go, internal/state/earlier.go, internal/state/level.go,
-// cmd/shoal/internal/upgradecmd, integration/internal/released.
+// Elsewhere: internal/base/levels, internal/control/level.go, internal/control/lowest.go,
+// internal/control/internal/nodes/oldest.go, internal/state/level.go, internal/state/migrate*.go, cmd/shoal/internal/upgradecmd.
 //
 // Manual: docs/operate/upgrade.md.
 package upgrade

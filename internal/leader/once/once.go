@@ -32,7 +32,7 @@ type Call struct {
 // and the same request, so nobody gets another's answer.
 func Begin(st *state.State, a access.Actor, procedure string, h http.Header, request proto.Message) *Call {
 	id := h.Get(peer.OnceHeader)
-	if id == "" || !calls.Changes(procedure) || st.Level() < calls.OnceLevel {
+	if id == "" || !calls.Changes(procedure) {
 		return nil
 	}
 	body, _ := proto.MarshalOptions{Deterministic: true}.Marshal(request) // it has just been decoded

@@ -55,9 +55,6 @@ func TestWhatRepeats(t *testing.T) {
 			t.Errorf("a call with another %s is a repetition", name)
 		}
 	}
-	if c := begin(stateAt(t, calls.OnceLevel-1), "ann", "1", "web"); c.Request(&state.Request{Note: "x"}) != nil {
-		t.Error("older managers would get a field that they can't read")
-	}
 }
 
 func TestForget(t *testing.T) {

@@ -3,14 +3,9 @@ package calls
 import (
 	"strings"
 	"time"
-
-	"github.com/shoalnet/shoal/internal/base/levels"
 )
 
-// OnceLevel is the feature level from which the managers remember the IDs of calls.
-const OnceLevel = levels.Once
-
-// RememberedFor is how long they remember an ID at least. No call is repeated later than that.
+// RememberedFor is how long the managers remember the ID of a call at least. No call is repeated later than that.
 const RememberedFor = 5 * time.Minute
 
 // Changes reports whether the call at a path lets a user change the managers' state. Such a call has an ID, and takes

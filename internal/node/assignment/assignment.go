@@ -80,7 +80,7 @@ func (a *Assignment) Levels() (level int, waiting []string) {
 		return 0, nil
 	}
 	if a.Level < state.Level {
-		for _, l := range state.BehindOf(a.Nodes, state.Level, nil, nil) {
+		for _, l := range state.BehindOf(a.Nodes, state.Level) {
 			waiting = append(waiting, state.Laggards{l}.String())
 		}
 	}

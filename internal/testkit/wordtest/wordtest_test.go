@@ -17,7 +17,7 @@ import (
 var tree = os.DirFS("../../..")
 
 // notProduct matches the paths that may read messages: tests and tools, and the reader of older versions' messages.
-var notProduct = regexp.MustCompile(`^(\.\w.*|integration|internal/feature/ui/web|internal/(lab|testkit|tools|diagnosis/cause/oldtext))$|` +
+var notProduct = regexp.MustCompile(`^(\.\w.*|integration|internal/feature/ui/web|internal/(lab|testkit|tools))$|` +
 	`(test|testdata|_test\.go|\.pb\.go)$`)
 
 const advice = `decide by a cause instead: see "Add a cause" in docs/design/extending.md`

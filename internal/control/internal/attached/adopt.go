@@ -12,7 +12,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
@@ -73,8 +72,8 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 		return err
 	}
 	// What a worker brings is like what it creates: its names count only on the worker.
-	o, engines := ownerOf(st, r.Node), st.Level() >= levels.Engines
-	byWorker := engines && o.worker
+	o := ownerOf(st, r.Node)
+	byWorker := o.worker
 	own := map[string]bool{} // the networks by ID, and whether each has kept its subnets
 	for _, wire := range r.Networks {
 		n, err := api.ToNetwork(wire)
@@ -92,11 +91,6 @@ func adoption(st *state.State, r *shoalv1.AdoptRequest) (commands []state.Comman
 		}
 		n.Driver, n.ByWorker = spec.DriverBridge, byWorker
 		c := &state.CreateNetwork{Network: n, Engine: r.Node}
-		if !engines {
-			c.Network.Asked, c.Engine = nil, ""
-		} else if n.Asked != nil && st.Level() < levels.BareSubnets {
-			n.Asked.BareSubnets = nil
-		}
 		fits := !byWorker || o.hasRoomFor(c.Network) == nil
 		own[n.ID] = fits && try(state.Command{CreateNetwork: c}) == nil
 		if own[n.ID] {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -118,12 +117,6 @@ func TestAdoptedNamesHideNothing(t *testing.T) {
 			}
 		})
 	}
-	atLevel(t, levels.Engines-1, func(c *cluster) { // no name can belong to a node
-		h := newHoldings()
-		h.bridge.Name = "app"
-		ask(c, taken("network app exists"), c.Adopt, h.request(worker))
-		ask(c, allowed, c.Adopt, newHoldings().request(worker))
-	})
 }
 
 func TestAdoptOnlyAtTheJoin(t *testing.T) {

@@ -58,7 +58,7 @@ func (s *Blobs) CreateBlob(ctx context.Context, req *shoalv1.CreateBlobRequest) 
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), state.Command{CreateBlob: &state.CreateBlob{Blob: b}}, s.h.Propose)
+	res, err := s.h.Propose(ctx, state.Command{CreateBlob: &state.CreateBlob{Blob: b}})
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Blob(b.Kind, b.ID)
 		res.Blob = &v

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -41,7 +40,7 @@ func (s *Board) DiskOf(n spec.Node) string {
 func (s *Board) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 	n.DiskFault = diskFaultOf(r)
 	switch {
-	case n.DiskFault == "" || s.h.Level() < levels.Disks:
+	case n.DiskFault == "":
 		n.DiskFault, n.DiskFaultSince = "", 0
 	case n.DiskFaultSince == 0:
 		n.DiskFaultSince = time.Now().UnixMilli()

@@ -89,7 +89,7 @@ func (s *Networks) Create(ctx context.Context, header http.Header, c *state.Crea
 	resolvers := s.Resolvers.All()
 	s.h.Read(func(st *state.State) { st.GuideSubnet(c, resolvers) })
 	n := c.Network
-	res, err := s.h.CreateOnce(ctx, header, state.Command{CreateNetwork: c}, s.h.Propose)
+	res, err := s.h.Propose(ctx, state.Command{CreateNetwork: c})
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Network(n.ID)
 		res.Network = &v

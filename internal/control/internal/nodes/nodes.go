@@ -45,6 +45,8 @@ type Config struct {
 	StoreLAN func(ctx context.Context, node string, r *shoalv1.LANReport) error
 	// WantsImages takes a report's images, and says whether the node has to send its whole list.
 	WantsImages func(*shoalv1.ReportRequest) bool
+	// TooLow returns the error of a change in a cluster below levels.Lowest.
+	TooLow func() error
 }
 
 // Nodes answers the calls about nodes.
@@ -52,6 +54,7 @@ type Nodes struct {
 	h       *leader.Host
 	cfg     Config
 	removal sync.RWMutex // keeps removeNode and refreshNode apart
+	refused sync.Map     // by node ID: why its last report was refused
 }
 
 // New returns Nodes.
@@ -88,6 +91,9 @@ func (s *Nodes) Info(n spec.Node) *shoalv1.NodeInfo {
 	info := api.Node(n)
 	info.Leader = n.ID == s.cfg.Self // only the leader answers
 	info.Voter = n.Role == spec.RoleManager && s.cfg.Voters.Counted(n.ID)
+	if why := s.refusal(n.ID); why != "" {
+		info.Message = why
+	}
 	if n.Status == spec.NodeDown && n.ReplaceAfter > 0 && n.Availability != spec.AvailabilityDrain {
 		info.Message = strings.TrimPrefix(fmt.Sprintf("%s; its replicas are replaced after %s", info.GetMessage(), n.ReplaceAfter), "; ")
 	}

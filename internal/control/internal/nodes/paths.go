@@ -26,16 +26,14 @@ import (
 const twinWait = 700 * time.Millisecond
 
 // withAddrs returns a node with the addresses of its report.
-func withAddrs(n spec.Node, r *shoalv1.ReportRequest, level int) (spec.Node, error) {
+func withAddrs(n spec.Node, r *shoalv1.ReportRequest) (spec.Node, error) {
 	if r.GetAddr() == "" {
 		return n, nil
 	}
 	said, err := api.ToNode(&shoalv1.NodeInfo{Name: n.Name, Addr: r.GetAddr(), ListenAddr: r.GetListenAddr(),
 		DataPathAddr: r.GetDataPathAddr()})
-	if n.Addr = said.Addr; min(level, int(r.GetLevel())) >= state.LevelPaths {
-		n.ListenAddr, n.DataPathAddr = said.ListenAddr, said.DataPathAddr
-	}
-	if m := api.ToMeshNode(r.GetMesh()); m != nil && level >= spec.LevelMesh && m.Validate() == nil {
+	n.Addr, n.ListenAddr, n.DataPathAddr = said.Addr, said.ListenAddr, said.DataPathAddr
+	if m := api.ToMeshNode(r.GetMesh()); m != nil && m.Validate() == nil {
 		n.Mesh = m
 	}
 	return n, err

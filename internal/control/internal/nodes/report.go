@@ -38,7 +38,16 @@ func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.
 		return nil, leader.Error(err)
 	}
 	Bound(r)
-	now, err := withAddrs(known, r, s.h.Level())
+	if r.GetAddr() == "" { // the node says nothing about itself
+		r.Level, r.Build = int32(known.Level), known.Build
+	}
+	built, err := WithBuild(known, r.GetLevel(), r.GetBuild())
+	s.noteRefusal(built)
+	if err != nil {
+		return nil, err
+	}
+	r.Level, r.Build = int32(built.Level), built.Build
+	now, err := withAddrs(known, r)
 	if err != nil {
 		return nil, leader.Invalid(err)
 	}
@@ -46,12 +55,15 @@ func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.
 		return nil, runsElsewhere(known)
 	}
 	s.cfg.Parts.Hear(known, r)
+	if s.h.Level() < levels.Lowest { // the node repeats its report, and the level rises meanwhile
+		return nil, s.cfg.TooLow()
+	}
 	s.h.Reports.Follows(r.Node, r.Applied) // last, or Watch would show the node's old report as up to date
 	if r.Addr != "" {
 		now.ControlPort, now.GossipPort, now.DataPath = int(r.ControlPort), int(r.GossipPort), r.DataPath
 		now.Platform, now.Containers, now.ContainersWhy = r.Platform, r.Containers, r.ContainersWhy
-		now = s.WithLevel(now, r.Level, r.Build)
-		now = s.withCapacity(now, r.NanoCpus, r.Memory, r.EngineLabels)
+		now.Level, now.Build = built.Level, built.Build
+		now = withCapacity(now, r.NanoCpus, r.Memory, r.EngineLabels)
 		now = s.cfg.Parts.Amend(now, r)
 	}
 	// First, so that a node which becomes ready has its devices.
@@ -77,13 +89,12 @@ func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.
 	if len(r.Tasks)+len(storage) > 0 || confirms {
 		cmd := &state.ReportTasks{Node: r.Node, Now: time.Now().UnixMilli(), Tasks: map[string]spec.TaskStatus{}}
 		cmd.Complete, cmd.Storage = confirms, storage
-		level := s.h.Level()
 		for id, t := range r.Tasks {
 			st, err := api.ToTaskStatus(t)
 			if err != nil {
 				return nil, leader.Invalid(fmt.Errorf("task %s: %w", id, err))
 			}
-			st.Cause = cause.At(level, cause.Bounded(st.Cause))
+			st.Cause = cause.Bounded(st.Cause)
 			cmd.Tasks[id] = st
 		}
 		s.OwnTasks(cmd)
@@ -151,33 +162,11 @@ func (s *Nodes) OwnTasks(c *state.ReportTasks) {
 	})
 }
 
-// WithLevel is n with what a report or a request to join says of its build, as far as
-// the log may have that yet.
-func (s *Nodes) WithLevel(n spec.Node, level int32, build string) spec.Node {
-	if s.h.Level() < levels.Stored {
-		n.Level, n.Build = 0, ""
-		return n
-	}
-	n.Level, n.Build = int(min(max(level, 0), MaxLevel)), build[:min(len(build), MaxBuild)]
-	return n
-}
-
-// withCapacity is the same of what the node has, and of the labels of its agent: those
-// that no agent would be started with are nothing.
-func (s *Nodes) withCapacity(n spec.Node, nanoCPUs, memory int64, labels map[string]string) spec.Node {
-	if s.h.Level() < levels.Capacity {
-		n.NanoCPUs, n.Memory, n.EngineLabels = 0, 0, nil
-		return n
-	}
+// withCapacity returns a node with its CPUs, its memory and the labels of its agent. It drops labels that are invalid.
+func withCapacity(n spec.Node, nanoCPUs, memory int64, labels map[string]string) spec.Node {
 	n.NanoCPUs, n.Memory, n.EngineLabels = max(nanoCPUs, 0), max(memory, 0), labels
 	if spec.ValidateEngineLabels(labels) != nil {
 		n.EngineLabels = nil
 	}
 	return n
 }
-
-// Bounds of what a node says of its build.
-const (
-	MaxLevel = 1 << 20
-	MaxBuild = 128 // bytes
-)

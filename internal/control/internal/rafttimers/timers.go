@@ -52,8 +52,6 @@ type Timers struct{ Heartbeat, Election, Lease, Commit time.Duration }
 type Config struct {
 	Self  raft.ServerID
 	Usual Timers
-	// Quiet reports whether all managers have a Keeper. Others expect the usual heartbeats.
-	Quiet func() bool
 	// Doubted reports whether there is another sign that a manager is gone than Raft's silence.
 	Doubted func(id raft.ServerID, leads bool) bool
 	// Knock tries a manager's port.
@@ -165,7 +163,6 @@ type watch struct {
 	raft  *raft.Raft
 	ports map[raft.ServerID]*port
 
-	quiet     bool
 	leads     bool
 	followed  raft.ServerID // as a follower
 	overdue   time.Duration // of the leader's next heartbeat, at the last look
@@ -177,7 +174,6 @@ type watch struct {
 func (w *watch) look(ctx context.Context, late time.Duration) (doubt bool) {
 	now := time.Now()
 	w.own.Note(late, now)
-	w.quiet = w.cfg.Quiet()
 	w.mu.Lock()
 	w.delays.Note(late, now)
 	wait := delay.Stretch(max(patience, w.cfg.Usual.Heartbeat), w.delays.At(now), delayTimes, patienceMost)
@@ -197,7 +193,7 @@ func (w *watch) look(ctx context.Context, late time.Duration) (doubt bool) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if leads && w.quiet && time.Since(w.entries) > calmAfter && time.Since(w.failure) > calmAfter {
+	if leads && time.Since(w.entries) > calmAfter && time.Since(w.failure) > calmAfter {
 		t.Commit = quietCommit
 	}
 	w.set(t)
@@ -226,15 +222,12 @@ func (w *watch) lead(ctx context.Context, t Timers, servers []raft.Server) (_ Ti
 		// Only an entry ends Raft's wait, and a manager that starts anew must hear what is committed.
 		w.raft.Barrier(lookInDoubt)
 	}
-	if beat := quietBeat; w.quiet {
-		if missing {
-			beat = searchBeat
-		}
-		t.Heartbeat = max(t.Heartbeat, beat)
-		t.Election = max(t.Election, t.Heartbeat)
-	} else {
-		t.Heartbeat = w.cfg.Usual.Heartbeat
+	beat := quietBeat
+	if missing {
+		beat = searchBeat
 	}
+	t.Heartbeat = max(t.Heartbeat, beat)
+	t.Election = max(t.Election, t.Heartbeat)
 	if doubt = 2*len(silent) >= len(voters) && len(silent) > 0; !doubt {
 		silent = nil
 	}
@@ -260,10 +253,7 @@ func (w *watch) isSilent(id raft.ServerID, heard time.Time) bool {
 
 // gap returns the longest time between two heartbeats that is no delay.
 func (w *watch) gap() time.Duration {
-	if w.quiet {
-		return max(quietBeat/5, w.cfg.Usual.Heartbeat/5) + w.cfg.Usual.Heartbeat/3
-	}
-	return w.cfg.Usual.Heartbeat / 2
+	return max(quietBeat/5, w.cfg.Usual.Heartbeat/5) + w.cfg.Usual.Heartbeat/3
 }
 
 // follow returns the timers of a manager that doesn't lead. One that was stalled may not have read its messages yet.

@@ -57,7 +57,7 @@ func (noState) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
 func (noState) Restore(io.ReadCloser) error         { return nil }
 
 // run runs a test with three managers that have been calm for a while.
-func run(t *testing.T, quiet bool, test func(*testing.T, *cluster)) {
+func run(t *testing.T, test func(*testing.T, *cluster)) {
 	t.Helper()
 	bubbletest.Run(t, func(t *testing.T) {
 		c, servers := &cluster{}, []raft.Server(nil)
@@ -72,7 +72,7 @@ func run(t *testing.T, quiet bool, test func(*testing.T, *cluster)) {
 			for _, other := range c.all {
 				m.Connect(other.LocalAddr(), other.InmemTransport)
 			}
-			m.start(t, servers, quiet)
+			m.start(t, servers)
 			keeping, stop := context.WithCancel(ctx)
 			m.stop = stop
 			wg.Go(func() { m.keeper.Run(keeping, m.raft) })
@@ -89,9 +89,9 @@ func run(t *testing.T, quiet bool, test func(*testing.T, *cluster)) {
 	})
 }
 
-func (m *manager) start(t *testing.T, servers []raft.Server, quiet bool) {
+func (m *manager) start(t *testing.T, servers []raft.Server) {
 	t.Helper()
-	m.keeper = New(Config{Self: m.id, Usual: usual, Quiet: func() bool { return quiet }, Log: slog.New(slog.DiscardHandler),
+	m.keeper = New(Config{Self: m.id, Usual: usual, Log: slog.New(slog.DiscardHandler),
 		Deliver: func(_ context.Context, req *raft.AppendEntriesRequest) {
 			m.Connect(m.LocalAddr(), m.InmemTransport)
 			_ = m.InmemTransport.AppendEntries(m.id, m.LocalAddr(), req, &raft.AppendEntriesResponse{})
@@ -151,7 +151,7 @@ func until(t *testing.T, done func() bool) time.Duration {
 }
 
 func TestSettings(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		if _, err := settingsOf(c.all[0].raft); err != nil {
 			t.Fatal(err)
 		}
@@ -167,29 +167,27 @@ func TestSettings(t *testing.T) {
 }
 
 func TestCalmLeaderIsQuiet(t *testing.T) {
-	for quiet, want := range map[bool][2]float64{true: {1, 2.5}, false: {15, 30}} {
-		run(t, quiet, func(t *testing.T, c *cluster) {
-			m, before := c.leader(), c.calls.Load()
-			term := m.raft.CurrentTerm()
-			time.Sleep(5 * time.Minute)
-			if each := float64(c.calls.Load()-before) / 300; each < want[0] || each > want[1] || c.leader().raft.CurrentTerm() != term {
-				t.Errorf("quiet %v: %.1f calls a second, want %v, and no election", quiet, each, want)
+	run(t, func(t *testing.T, c *cluster) {
+		m, before := c.leader(), c.calls.Load()
+		term := m.raft.CurrentTerm()
+		time.Sleep(5 * time.Minute)
+		if each := float64(c.calls.Load()-before) / 300; each < 1 || each > 2.5 || c.leader().raft.CurrentTerm() != term {
+			t.Errorf("%.1f calls a second, want 1 to 2.5, and no election", each)
+		}
+		applied := m.raft.Apply(nil, 0)
+		if err := applied.Error(); err != nil {
+			t.Fatal(err)
+		}
+		for _, other := range c.all {
+			if took := until(t, func() bool { return other.raft.AppliedIndex() >= applied.Index() }); took > time.Second {
+				t.Errorf("a follower learned of a commit after %s", took)
 			}
-			applied := m.raft.Apply(nil, 0)
-			if err := applied.Error(); err != nil {
-				t.Fatal(err)
-			}
-			for _, other := range c.all {
-				if took := until(t, func() bool { return other.raft.AppliedIndex() >= applied.Index() }); took > time.Second {
-					t.Errorf("quiet %v: a follower learned of a commit after %s", quiet, took)
-				}
-			}
-		})
-	}
+		}
+	})
 }
 
 func TestSlowLeaderStays(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		m := c.leader()
 		term := m.raft.CurrentTerm()
 		for _, stall := range []time.Duration{2 * time.Second, 6 * time.Second, 0} { // the patience grows with the first
@@ -205,7 +203,7 @@ func TestSlowLeaderStays(t *testing.T) {
 // TestLeaderIsReplaced has no help from gossip, which shortens the first two cases. The limits allow for a split vote.
 func TestLeaderIsReplaced(t *testing.T) {
 	for answer, most := range map[Answer]time.Duration{Refused: 6 * time.Second, Silent: 6 * time.Second, Open: 9 * time.Second} {
-		run(t, true, func(t *testing.T, c *cluster) {
+		run(t, func(t *testing.T, c *cluster) {
 			old := c.leader()
 			c.cut(old, answer)
 			if answer == Silent {

@@ -23,7 +23,7 @@ func alone(t *testing.T, test func(*testing.T, *manager)) {
 	bubbletest.Run(t, func(t *testing.T) {
 		m := &manager{c: &cluster{}, id: "0"}
 		_, m.InmemTransport = raft.NewInmemTransport("0")
-		m.start(t, nil, true)
+		m.start(t, nil)
 		defer func() { _ = m.raft.Shutdown().Error() }()
 		test(t, m)
 	})
@@ -47,7 +47,7 @@ func (m *manager) timers() Timers {
 func TestStalledFollowerBlamesNobody(t *testing.T) {
 	const stall = 3 * time.Second
 	for late, blames := range map[time.Duration]bool{stall: false, lookEvery + time.Millisecond: false, lookEvery: true, 0: true} {
-		run(t, true, func(t *testing.T, c *cluster) {
+		run(t, func(t *testing.T, c *cluster) {
 			m := c.followers()[0]
 			w := m.byHand()
 			c.cut(m, Silent)
@@ -65,21 +65,17 @@ func TestStalledFollowerBlamesNobody(t *testing.T) {
 }
 
 func TestTimersOfACalmCluster(t *testing.T) {
-	for quiet, leader := range map[bool]Timers{
-		true:  {quietBeat, quietBeat, patience, quietCommit},
-		false: {usual.Heartbeat, usual.Election, patience, usual.Commit},
-	} {
-		run(t, quiet, func(t *testing.T, c *cluster) {
-			follower := Timers{2 * patience, 2 * patience, patience, usual.Commit}
-			if got := c.leader().timers(); got != leader || c.followers()[0].timers() != follower {
-				t.Errorf("quiet %v: got %v and %v, want %v for the leader and %v for a follower", quiet, got, c.followers()[0].timers(), leader, follower)
-			}
-		})
-	}
+	leader := Timers{quietBeat, quietBeat, patience, quietCommit}
+	run(t, func(t *testing.T, c *cluster) {
+		follower := Timers{2 * patience, 2 * patience, patience, usual.Commit}
+		if got := c.leader().timers(); got != leader || c.followers()[0].timers() != follower {
+			t.Errorf("got %v and %v, want %v for the leader and %v for a follower", got, c.followers()[0].timers(), leader, follower)
+		}
+	})
 }
 
 func TestLeaderSearchesAMissingManager(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		m := c.leader()
 		index := m.raft.LastIndex()
 		c.cut(c.followers()[0], Refused)
@@ -94,7 +90,7 @@ func TestLeaderSearchesAMissingManager(t *testing.T) {
 }
 
 func TestElectionsTakeLongerOnASlowMachine(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		const late = 600 * time.Millisecond
 		m := c.followers()[0]
 		c.cut(m, Silent)
@@ -145,7 +141,7 @@ func TestLeaderResignsOnEvidence(t *testing.T) {
 		"a minority":               {1, failed(time.Second), Refused, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, true, func(t *testing.T, c *cluster) {
+			run(t, func(t *testing.T, c *cluster) {
 				m := c.leader()
 				w := m.byHand()
 				w.cfg.Doubted = func(raft.ServerID, bool) bool { return k.doubted }
@@ -172,7 +168,7 @@ func TestLeaderResignsOnEvidence(t *testing.T) {
 
 // TestReloadKeepsTheTimers: Raft's own ReloadConfig refuses a lease above the heartbeat's timeout, as this leader has it.
 func TestReloadKeepsTheTimers(t *testing.T) {
-	run(t, false, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		m := c.leader()
 		was := m.timers()
 		want := m.raft.ReloadableConfig()
@@ -204,7 +200,7 @@ func TestKeeperBeforeItsFirstLook(t *testing.T) {
 
 // TestEntryEndsTheQuiet: followers must learn of the entry's commit in the usual time.
 func TestEntryEndsTheQuiet(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		m := c.leader()
 		m.keeper.Called(c.followers()[0].id, 1, 0, nil)
 		for _, want := range []time.Duration{usual.Commit, usual.Commit, quietCommit} {
@@ -219,10 +215,10 @@ func TestEntryEndsTheQuiet(t *testing.T) {
 func TestWhenAManagerIsSilent(t *testing.T) {
 	bubbletest.Run(t, func(t *testing.T) {
 		for _, k := range []struct {
-			quiet, doubted bool
-			longest        time.Duration // pause that is no silence
-		}{{true, false, 1750 * time.Millisecond}, {false, false, usual.Heartbeat / 2}, {true, true, usual.Heartbeat / 3}} {
-			w := watch{Keeper: New(Config{Usual: usual, Doubted: func(raft.ServerID, bool) bool { return k.doubted }}), quiet: k.quiet}
+			doubted bool
+			longest time.Duration // pause that is no silence
+		}{{false, 1750 * time.Millisecond}, {true, usual.Heartbeat / 3}} {
+			w := watch{Keeper: New(Config{Usual: usual, Doubted: func(raft.ServerID, bool) bool { return k.doubted }})}
 			if heard := time.Now().Add(-k.longest); w.isSilent("1", heard) || !w.isSilent("1", heard.Add(-1)) {
 				t.Errorf("%+v: the silence doesn't begin after that pause", k)
 			}
@@ -232,7 +228,7 @@ func TestWhenAManagerIsSilent(t *testing.T) {
 
 // TestFollowersTakeTurns: followers that stand for election at one moment would split the vote.
 func TestFollowersTakeTurns(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		watches := map[*manager]*watch{}
 		for _, m := range c.followers() {
 			watches[m] = m.byHand()
@@ -268,7 +264,7 @@ func TestOnlyTheFirstFailedCallWakes(t *testing.T) {
 
 // TestNewLeaderIsNotCalm: the followers must soon hear of the election, and of what is committed.
 func TestNewLeaderIsNotCalm(t *testing.T) {
-	run(t, true, func(t *testing.T, c *cluster) {
+	run(t, func(t *testing.T, c *cluster) {
 		m := c.leader()
 		m.byHand().look(t.Context(), 0) // the first look of an office
 		if got := m.timers(); got.Heartbeat != searchBeat || got.Commit != usual.Commit {

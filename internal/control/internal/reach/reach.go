@@ -122,9 +122,6 @@ func (k *Keeper) judge(ctx context.Context) error {
 	alive, now := k.cfg.Alive(), time.Now()
 	var changes []state.NodeCutOff
 	k.cfg.Read(func(st *state.State) {
-		if st.Level() < state.LevelPaths {
-			return
-		}
 		for id, r := range reports {
 			r.Broken = maps.Clone(r.Broken)
 			maps.DeleteFunc(r.Broken, func(network string, _ spec.Cause) bool { // a node remembers removed ones, too

@@ -48,7 +48,7 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 	if s.h.Level() >= levels.V1_2 {
 		cmd.CreateService.Restore, cmd.CreateService.Earlier = req.GetRestore(), req.GetEarlier()
 	}
-	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.ProposeWhenFree)
+	res, err := s.h.ProposeWhenFree(ctx, cmd)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Service(id)
 		res.Service = &v
@@ -108,17 +108,14 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	if !changes && !cmd.Promote && !cmd.Run {
 		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
 	}
-	if s.h.Level() >= levels.Updates { // managers of before don't know the field
-		cmd.Now = time.Now().UnixMilli()
-	}
-	cmd.ByLoad = cmd.Rebalance && s.h.Level() >= levels.Outcome
+	cmd.Now, cmd.ByLoad = time.Now().UnixMilli(), cmd.Rebalance
 	var before state.Forecast
 	var unmoved string
 	var was spec.Service
 	s.h.Read(func(st *state.State) {
 		before = st.Data().Forecast(cmd.Ref)
 		was, _ = st.Service(cmd.Ref) // the command names a service that is missing
-		cmd.KeepPreviousSize = st.Level() >= levels.Outcome && rights.OutgrowsWayBack(st, leader.UserOf(ctx), req)
+		cmd.KeepPreviousSize = rights.OutgrowsWayBack(st, leader.UserOf(ctx), req)
 		if cmd.Rebalance {
 			unmoved = st.Unmoved(cmd.Ref)
 		}

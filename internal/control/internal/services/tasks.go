@@ -36,7 +36,7 @@ func (s *Services) CreateTask(ctx context.Context, req *shoalv1.CreateTaskReques
 	}
 	cmd := state.Command{CreateTask: &state.CreateTask{ID: id, Name: name, Node: req.Node, Spec: ts, Networks: nets,
 		Ports: ports, Created: time.Now().UnixMilli(), Later: req.GetLater(), Docker: req.GetDocker()}}
-	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), cmd, s.h.Propose)
+	res, err := s.h.Propose(ctx, cmd)
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Task(id)
 		res.Task = &v

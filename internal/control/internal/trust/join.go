@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/control/internal/nodes"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/peer"
@@ -66,6 +67,9 @@ func (s *Authority) JoinNode(ctx context.Context, req *shoalv1.JoinNodeRequest) 
 		return nil, leader.Invalid(fmt.Errorf("the join token is for a %s, not for a %s: 'shoal token show %s' on a manager prints the right one", as, n.Role, n.Role))
 	}
 	n.Role = as
+	if n, err = nodes.WithBuild(n, req.Node.GetLevel(), req.Node.GetBuild()); err != nil {
+		return nil, err
+	}
 	if !n.Addr.IsValid() || n.ControlPort < 1 || n.ControlPort > 65535 || n.GossipPort < 1 || n.GossipPort > 65535 {
 		return nil, leader.Invalid(fmt.Errorf("node %s: address %s, control port %d, gossip port %d: want an address and ports from 1 to 65535", n.Name, n.Addr, n.ControlPort, n.GossipPort))
 	}
@@ -86,7 +90,6 @@ func (s *Authority) JoinNode(ctx context.Context, req *shoalv1.JoinNodeRequest) 
 		return nil, err
 	}
 	n.Created = time.Now().UnixMilli()
-	n = s.nodes.WithLevel(n, req.Node.GetLevel(), req.Node.GetBuild())
 	res, err := s.h.Propose(ctx, state.Command{UpsertNode: &state.UpsertNode{Node: n}})
 	if err != nil {
 		return nil, err

@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/state"
@@ -63,7 +62,7 @@ func (s *Authority) noteLapses() ([]state.Lapse, error) {
 	defer s.lapsing.Unlock()
 	var was, now []state.Lapse
 	s.h.Read(func(st *state.State) {
-		if t := st.Trust(); t != nil && st.Level() >= levels.Disks {
+		if t := st.Trust(); t != nil {
 			was = t.Lapses
 			now = nextLapses(st.Nodes(), was, time.Now().UnixMilli())
 		}
@@ -83,7 +82,7 @@ func (s *Authority) mayRenew(n spec.Node, caller peer.Caller) error {
 		return err
 	}
 	barred := slices.ContainsFunc(lapses, func(l state.Lapse) bool { return l.Node == n.ID && l.Barred })
-	if barred || caller.Lapsed && s.h.Level() < levels.Disks {
+	if barred {
 		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("the certificate of node %s expired at %s, and the managers no longer renew it",
 			n.Name, time.UnixMilli(n.CertEnd).UTC().Format(time.RFC3339)))
 	}

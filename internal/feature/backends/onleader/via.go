@@ -23,8 +23,8 @@ func connecting(st *state.State, v spec.Service) []spec.Node {
 		return n.SendsEncrypted()
 	})
 	nodes := st.NodesWhere(func(n *spec.Node) bool {
-		return n.Status == spec.NodeReady && n.Level >= v.Spec.BackendsLevel() && (n.Encrypts || !encrypted) &&
-			spec.Meets(n, v.Spec.BackendConstraints)
+		encrypts := n.Encrypts || !encrypted
+		return n.Status == spec.NodeReady && encrypts && spec.Meets(n, v.Spec.BackendConstraints)
 	})
 	rank := func(n spec.Node) int {
 		if i := slices.Index(v.Outside.Nodes, n.ID); i >= 0 {

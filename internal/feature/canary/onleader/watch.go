@@ -3,7 +3,6 @@ package onleader
 import (
 	"time"
 
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -75,10 +74,6 @@ func (x *watch) step(
 	}
 	if x.shared <= lateReports {
 		p.Old.Answered = answered
-	}
-	// An older agent takes no samples, and its replicas would seem to be silent.
-	if s.Level() < levels.Door || len(s.NodesWhere(func(n *spec.Node) bool { return n.Level < levels.Door })) > 0 {
-		p.Old.Answered, p.Old.Unanswered, p.New.Answered, p.New.Unanswered = 0, 0, 0, 0
 	}
 	if c.Auto > 0 && replicas.Desired > 0 {
 		was := x.ready

@@ -10,7 +10,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
@@ -117,10 +116,7 @@ func (s *Keys) Lead(ctx context.Context) {
 // for a moment. Its keys stay then, because the other nodes would end their sessions with it.
 func (s *Keys) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 	had := n.EncryptionKeys
-	n.Encrypts, n.EncryptsWhy, n.EncryptionKeys = false, "", nil
-	if s.h.Level() < levels.Encryption {
-		return n
-	}
+	n.EncryptionKeys = nil
 	keys := api.ToEncryptionKeys(r.EncryptionKeys)
 	n.Encrypts, n.EncryptsWhy = r.Encrypts, r.EncryptsWhy
 	if len(keys) == 0 && r.Encrypts && !spec.InMesh(n.Addr) {

@@ -60,7 +60,7 @@ func (s *Addresses) CreateAddress(ctx context.Context, req *shoalv1.CreateAddres
 		return nil, leader.Invalid(err)
 	}
 	a.ID, a.Created = leader.RequestID(a.ID, rpc.Incoming(ctx)), time.Now().UnixMilli()
-	res, err := s.h.CreateOnce(ctx, rpc.Incoming(ctx), state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}}, s.h.Propose)
+	res, err := s.h.Propose(ctx, state.Command{ChangeAddress: &state.ChangeAddress{Create: &a}})
 	if err := s.h.UnlessMade(err, func(st *state.State) bool {
 		v, err := st.Address(a.ID)
 		res.Address = &v

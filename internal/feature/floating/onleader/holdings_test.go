@@ -6,6 +6,7 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -13,7 +14,7 @@ func TestHoldingsFollowAFailover(t *testing.T) {
 	a := spec.Address{ID: "a", Announce: spec.AnnounceARP}
 	var nodes []spec.Node
 	for _, name := range []string{"n1", "n2"} {
-		nodes = append(nodes, spec.Node{ID: name, Name: name, Status: spec.NodeReady, Level: spec.LevelAddresses})
+		nodes = append(nodes, spec.Node{ID: name, Name: name, Status: spec.NodeReady, Level: levels.V0_3})
 	}
 	var h holdings
 	now := time.Now()

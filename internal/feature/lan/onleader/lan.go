@@ -10,7 +10,6 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
@@ -32,7 +31,7 @@ func New(h *leader.Host, newNetwork func(r *shoalv1.CreateNetworkRequest, id str
 
 // Store stores a node's report, if that is new.
 func (s *LANs) Store(ctx context.Context, node string, r *shoalv1.LANReport) error {
-	if r == nil || s.h.Level() < spec.LevelLAN {
+	if r == nil {
 		return nil
 	}
 	cmd := &state.ReportLAN{Node: node}
@@ -48,7 +47,7 @@ func (s *LANs) Store(ctx context.Context, node string, r *shoalv1.LANReport) err
 		}
 	}
 	for _, text := range r.GetAddrs()[:min(len(r.GetAddrs()), spec.MaxNodeAddrs)] {
-		if p, err := netip.ParsePrefix(text); err == nil && s.h.Level() >= levels.Surroundings {
+		if p, err := netip.ParsePrefix(text); err == nil {
 			cmd.Addrs = append(cmd.Addrs, p)
 		}
 	}

@@ -61,7 +61,7 @@ func waits(v *spec.Service) bool {
 }
 
 func (c Cluster) earlierRules(v *spec.Service) (text, hint string) {
-	if v.Rules == "" && !slices.Contains(c.FailOver, v.Spec.Name) && c.Level >= levels.Data {
+	if v.Rules == "" && !slices.Contains(c.FailOver, v.Spec.Name) && c.Level >= levels.Lowest {
 		return "", ""
 	}
 	names := c.named(v, func(u use) bool { return u.kind == "" && !spec.IsDirectory(u.Name) })
@@ -168,4 +168,18 @@ func (c Cluster) unnamedVolumes(v *spec.Service) (text, hint string) {
 	slices.Sort(paths)
 	return "a replica's successor will inherit its volume at " + strings.Join(paths, ", ") + ", so updates stop it first, and drains move the files",
 		fmt.Sprintf("If these are scratch files, add 'volumes: [{type: tmpfs, target: %s}]'.", path.Clean(paths[0]))
+}
+
+// written returns the one copy of a volume to which other services than one write, or nil.
+func (c Cluster) written(volume, but string) (found *shoalv1.VolumeCopy) {
+	for _, cp := range c.Copies {
+		if cp.GetName() != volume || cp.GetMounted() || !slices.ContainsFunc(cp.GetWriters(), func(w string) bool { return w != but }) {
+			continue
+		}
+		if found != nil {
+			return nil
+		}
+		found = cp
+	}
+	return found
 }

@@ -42,7 +42,7 @@ func TestChangesForData(t *testing.T) {
 		}
 		var got []string
 		for _, ch := range Of(Cluster{
-			Level: levels.V1_2 - 1, Services: []spec.Service{v}, Nodes: []spec.Node{{ID: "n1", Name: "n1"}}, FailOver: []string{"old"},
+			Level: levels.V1_2 - 1, Services: []spec.Service{v}, Nodes: []spec.Node{{ID: "n1", Name: "n1", Level: levels.Lowest}}, FailOver: []string{"old"},
 			Copies:       []*shoalv1.VolumeCopy{{Name: "pg", Node: "n1", NodeName: "n1", Writers: []string{"db"}}},
 			ImageVolumes: map[string][]string{"app:1": strings.Fields(c.image)},
 		}) {

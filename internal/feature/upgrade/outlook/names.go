@@ -41,7 +41,7 @@ func (c Cluster) keptNames() []Change {
 	return eachService(func(c Cluster, v *spec.Service) (text, hint string) {
 		var names []string
 		for _, name := range slices.Sorted(maps.Keys(foreign[v.ID])) {
-			if c.Level < levels.Teams || slices.Contains(v.Names.Kept, name) {
+			if c.Level < levels.Lowest || slices.Contains(v.Names.Kept, name) {
 				names = append(names, fmt.Sprintf("%s will mean its own stack's, instead of %s", name, foreign[v.ID][name]))
 			}
 		}

@@ -1,13 +1,11 @@
 package outlook
 
 import (
-	"net/netip"
 	"slices"
 	"testing"
-	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/state"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -26,31 +24,25 @@ func mounting(readOnly bool) func(*spec.ServiceSpec) {
 
 func TestOf(t *testing.T) {
 	c := Cluster{
-		Pools:  []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
-		Nodes:  []spec.Node{{Name: "n1", Role: spec.RoleManager, Status: spec.NodeDown, DataPath: "ipvs"}},
+		Nodes: []spec.Node{
+			{Name: "n1", Role: spec.RoleManager, Status: spec.NodeDown, Level: levels.Lowest},
+			{Name: "n2", Role: spec.RoleWorker, Status: spec.NodeReady, Level: levels.V1_0},
+		},
 		Copies: []*shoalv1.VolumeCopy{{Name: "pg", NodeName: "n1", Writers: []string{"db"}}},
-		Users:  []spec.User{{Name: "ci", Role: spec.RoleDeploy, Stacks: []string{"shop"}}, {Name: "boss", Role: spec.RoleAdmin}},
 		Services: []spec.Service{
 			service("plain", "", func(*spec.ServiceSpec) {}),
 			service("db", "", mounting(false)),
 			service("web", "", mounting(true)),
 			service("migrate", "", func(sp *spec.ServiceSpec) { mounting(false)(sp); sp.Mode = spec.ModeReplicatedJob }),
-			service("typo", "", func(sp *spec.ServiceSpec) { sp.Labels["net.shoal.route"] = "x" }),
-			service("sticky", "", func(sp *spec.ServiceSpec) { sp.Balance.Affinity = time.Minute }),
-			service("shop_vpn", "shop", func(sp *spec.ServiceSpec) { sp.Task.Privileged = true }),
-			service("report", "", func(sp *spec.ServiceSpec) { sp.Task.Image = "shop/app:1" }),
-			service("site", "", func(sp *spec.ServiceSpec) { sp.Task.Configs = []spec.BlobRef{{Name: "site"}} }),
+			service("shop_web", "shop", func(*spec.ServiceSpec) {}),
 		},
 	}
-	recent := []string{"configs-on-disk site", "job-waits migrate", "image-first db"}
-	newest := []string{"stack-files shop", "job-runs migrate"}
+	c.Services[2].Rules = spec.RulesKept
+	first, last := []string{"too-old n2", "manager-down n1"}, []string{"stack-files shop", "job-runs migrate"}
 	for level, want := range map[int][]string{
-		spec.LevelUsers: slices.Concat([]string{
-			"manager-down n1", "export-pauses pg", "own-labels typo", "affinity sticky",
-			"grants ci", "more-rights ci", "shared-tag ci",
-		}, recent, []string{"earlier-rules db", "earlier-rules web", "earlier-rules migrate"}, newest),
-		20:          slices.Concat([]string{"manager-down n1"}, recent, newest),
-		state.Level: nil,
+		levels.V0_3:    slices.Concat(first, []string{"earlier-rules db", "earlier-rules web", "earlier-rules migrate"}, last),
+		levels.Lowest:  slices.Concat(first, []string{"earlier-rules web"}, last),
+		levels.Current: {"too-old n2"},
 	} {
 		c.Level = level
 		var got []string

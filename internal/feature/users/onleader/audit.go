@@ -3,6 +3,7 @@ package onleader
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,8 +41,8 @@ func accountOf(e spec.AuditEntry) string {
 }
 
 // Audited returns a command with the audit entry of the call that proposes it.
-func Audited(ctx context.Context, c state.Command, level int) state.Command {
-	if a := leader.ActOf(ctx); a != nil && level >= spec.LevelUsers && c.RecordAudit == nil {
+func Audited(ctx context.Context, c state.Command) state.Command {
+	if a := leader.ActOf(ctx); a != nil && c.RecordAudit == nil {
 		e := a.Entry.Clipped()
 		c.Audit, a.Proposed = &state.AuditRecord{Entry: e, Account: accountOf(e)}, true
 	}
@@ -53,7 +54,7 @@ func (s *Users) record(ctx context.Context, e spec.AuditEntry, request any) erro
 	e = e.Clipped()
 	needed := true
 	s.h.Read(func(st *state.State) {
-		if needed = st.Level() >= spec.LevelUsers; needed && e.Result == spec.AuditOK && access.Repeats(&e, request) {
+		if e.Result == spec.AuditOK && access.Repeats(&e, request) {
 			_, there := st.AuditEntry(e.ID)
 			needed = !there
 		}
@@ -67,6 +68,9 @@ func (s *Users) record(ctx context.Context, e spec.AuditEntry, request any) erro
 	}
 	records := []state.AuditRecord{{Entry: e, Account: accountOf(e)}}
 	_, err := s.h.Propose(ctx, state.Command{RecordAudit: &state.RecordAudit{Entries: records}})
+	if errors.Is(err, state.ErrLevel) { // the log of one of the first releases, before its migration
+		return nil
+	}
 	return err
 }
 
@@ -87,7 +91,7 @@ func (s *Users) RecordAudit(ctx context.Context, req *shoalv1.RecordAuditRequest
 			r := state.AuditRecord{Entry: e.Clipped(), Account: accountOf(e.Clipped())}
 			old, there := st.AuditEntry(r.Entry.ID)
 			switch {
-			case st.Level() < spec.LevelUsers, e.ID == "":
+			case e.ID == "":
 				continue
 			case there && (old.Result != spec.AuditStarted || old.Node != n.Name), !there && e.User == "":
 				continue
@@ -112,10 +116,6 @@ func (s *Users) RecordAudit(ctx context.Context, req *shoalv1.RecordAuditRequest
 func (s *Users) ListAudit(ctx context.Context, r *shoalv1.ListAuditRequest) (*shoalv1.ListAuditResponse, error) {
 	u, resp := leader.UserOf(ctx), &shoalv1.ListAuditResponse{}
 	err := s.h.Answer(func(st *state.State) error {
-		if st.Level() < spec.LevelUsers {
-			return leader.TooEarly(fmt.Errorf("the audit log needs all managers at feature level %d, and the cluster is at "+
-				"level %d: upgrade them", spec.LevelUsers, st.Level()))
-		}
 		for _, e := range st.Audit() {
 			sees := u.ID == "" || u.Role == spec.RoleAdmin || e.User == u.Name && e.At >= u.Created || u.Deploys(e.Stack)
 			if sees && e.At >= r.SinceMs && (r.UntilMs == 0 || e.At <= r.UntilMs) {

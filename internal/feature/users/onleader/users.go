@@ -228,11 +228,9 @@ func (s *Users) RenewLogin(ctx context.Context, req *shoalv1.RenewLoginRequest) 
 		return nil, leader.Invalid(errors.New("only a user can renew a certificate, for the key that the call comes with"))
 	}
 	key := &spec.UserKey{ID: a.Actor.Key, End: time.Now().Add(peer.CertificateLife).UnixMilli()}
-	if s.h.Level() >= spec.LevelTeams {
-		key.Outer, err = outerOf(req.OuterAddrs)
-		if err != nil {
-			return nil, err
-		}
+	key.Outer, err = outerOf(req.OuterAddrs)
+	if err != nil {
+		return nil, err
 	}
 	return s.logins().certify(ctx, &state.ChangeUser{Ref: a.User.ID, RenewKey: key}, pub)
 }

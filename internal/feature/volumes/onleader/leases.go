@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
 )
 
@@ -18,9 +17,6 @@ func (s *Volumes) RenewLeases(ctx context.Context, r *shoalv1.RenewLeasesRequest
 		return nil, leader.Invalid(fmt.Errorf("a node may ask for %d leases at once", maxLeases))
 	}
 	holder := leader.Cut(r.GetHolder(), leader.MaxWord)
-	if s.h.Level() < levels.Inferred {
-		holder = ""
-	}
 	if err := s.leases.Hold(ctx, r.GetNode(), holder, r.GetStarting()); err != nil {
 		return nil, err
 	}

@@ -242,13 +242,10 @@ func (s *Volumes) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 		if r.Listed {
 			var list []state.FoundVolume
 			for _, v := range r.Volumes {
-				list = append(list, state.FoundVolume{Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted(), Created: v.GetCreatedMs()})
-				if st.Level() >= spec.LevelUsers {
-					list[len(list)-1].Stack = leader.Clip(v.GetStack(), leader.MaxWord)
-				}
-				if st.Level() >= state.LevelData {
-					list[len(list)-1].Lost, list[len(list)-1].Imported = v.GetLost(), v.GetImported()
-				}
+				list = append(list, state.FoundVolume{
+					Name: v.GetName(), Empty: v.GetEmpty(), Mounted: v.GetMounted(), Created: v.GetCreatedMs(),
+					Stack: leader.Clip(v.GetStack(), leader.MaxWord), Lost: v.GetLost(), Imported: v.GetImported(),
+				})
 			}
 			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)
 		}
@@ -274,13 +271,10 @@ func (s *Volumes) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 	return err
 }
 
-// Amend returns a node with the volume plugins of its report, as far as the log may have them yet.
+// Amend returns a node with the volume plugins of its report.
 func (s *Volumes) Amend(n spec.Node, r *shoalv1.ReportRequest) spec.Node {
 	names := r.GetVolumePlugins()
 	n.VolumePlugins = nil
-	if s.h.Level() < spec.LevelContainers {
-		return n
-	}
 	for _, name := range names[:min(len(names), spec.MaxVolumePlugins)] {
 		if name != "" && spec.ValidateVolumeDriver(name) == nil {
 			n.VolumePlugins = append(n.VolumePlugins, name)

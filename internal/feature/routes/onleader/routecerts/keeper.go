@@ -71,11 +71,6 @@ func (k *Keeper) look(name string) (h state.Host, settings spec.Issuer) {
 	return k.withWish(h), settings
 }
 
-func (k *Keeper) level() (level int) {
-	k.cfg.Read(func(st *state.State) { level = st.Level() })
-	return level
-}
-
 func (k *Keeper) propose(ctx context.Context, c state.ChangeCertificates) error {
 	_, err := k.cfg.Propose(ctx, state.Command{ChangeCertificates: &c})
 	return err
@@ -197,7 +192,7 @@ func (k *Keeper) act(ctx context.Context, a *agenda, hosts []string) {
 			c := state.CertificateChange{Host: host}
 			var err error
 			if c.Issued, err = k.sign(ctx, host); err != nil {
-				c.Failure = k.failed(h, spec.IssuerCluster, &orderError{message: oneLine(err.Error())})
+				c.Failure = failed(h, spec.IssuerCluster, &orderError{message: oneLine(err.Error())}, time.Now())
 			}
 			changes = append(changes, c)
 		case !a.busy[host]:
@@ -241,22 +236,8 @@ func (k *Keeper) orderIfDue(ctx context.Context, host string) {
 	case now == settings: // otherwise the new settings are tried at once
 		k.failures.Add(1)
 		k.cfg.Log.Warn("can't get a certificate; retrying", "host", host, "error", failure.message)
-		k.store(ctx, state.CertificateChange{Host: host, Failure: k.failed(h, settings.Directory, failure)})
+		k.store(ctx, state.CertificateChange{Host: host, Failure: failed(h, settings.Directory, failure, time.Now())})
 	}
-}
-
-// failed returns what is stored of a failed order, in the form that all managers know.
-func (k *Keeper) failed(h state.Host, issuer string, e *orderError) *state.Failed {
-	if k.level() >= spec.LevelRouteOptions {
-		return failed(h, issuer, e, time.Now())
-	}
-	if h.Failure != nil && !e.refused { // there is one count for both kinds
-		h.Failure = new(*h.Failure)
-		h.Failure.Outages = h.Failure.Count
-	}
-	f := failed(h, issuer, e, time.Now())
-	f.Outages = 0
-	return f
 }
 
 func (k *Keeper) forgetHost(host string) {

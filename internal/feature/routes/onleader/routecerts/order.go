@@ -54,9 +54,7 @@ func (k *Keeper) setOrder(ctx context.Context, host string, o state.Order) {
 		delete(k.orders, host)
 	}
 	k.mu.Unlock()
-	if k.level() >= spec.LevelRouteOptions { // otherwise only this leader knows it
-		k.store(ctx, state.CertificateChange{Host: host, Order: &o})
-	}
+	k.store(ctx, state.CertificateChange{Host: host, Order: &o})
 }
 
 func isProblem(err error, kind string) bool {

@@ -107,7 +107,7 @@ func (p *Proxy) attach(socket string) (*child, *wire.State, error) {
 		return nil, nil, p.drop(c, err)
 	}
 	c.retired = reply.State.Retired
-	c.outdated = reply.State.Level < levels.Current-1
+	c.outdated = reply.State.Level < levels.Lowest
 	for i, port := range reply.State.Ports {
 		name := wire.Socket{Port: port}
 		if i < len(reply.State.At) {

@@ -243,7 +243,7 @@ func TestLifeOfAProxy(t *testing.T) {
 // A process of the release before finishes its connections. An older one may ignore a route's guards, so it ends at once.
 // Its successor gets the same sockets in both cases.
 func TestUpgradeEndsOnlyOutdatedProxies(t *testing.T) {
-	for level, stays := range map[int]bool{levels.Current - 1: true, levels.Current - 2: false, 0: false} {
+	for level, stays := range map[int]bool{levels.Lowest: true, levels.Current - 2: false, 0: false} {
 		n := &node{t: t, dir: t.TempDir(), binary: "v1", tables: &slots.State{Tables: map[slots.Place]slots.Table{}},
 			certs: []spec.Certificate{}, processes: map[string]*process{}}
 		want := newCluster().desire(nil)

@@ -60,13 +60,10 @@ func (s *Scope) name(name string, n spec.Network, others *neighbours) error {
 		return refuse("belongs to stack " + stack)
 	case others.ofLocked[low] != "":
 		return refuse("a service with more rights there uses for " + others.ofLocked[low])
-	case outside && (others.locked || !owner || others.shared && (strings.Contains(name, "{") || !s.hasPrivateNames())):
+	case outside && (others.locked || !owner || others.shared && strings.Contains(name, "{")):
 		return refuse("could hide a host from others there")
 	case len(holders) == 0 && (!outside || !others.shared):
 		return nil
-	case !s.hasPrivateNames():
-		return refuse(fmt.Sprintf("others there use for %s (two stacks can have it once all nodes have feature level %d)",
-			holders[0].who, spec.LevelTeams))
 	}
 	private := spec.PrivateName{Network: n.ID, Name: low}
 	if owner && !outside && !slices.ContainsFunc(holders, func(h holder) bool { return h.guest == "" }) {
@@ -85,11 +82,6 @@ func (s *Scope) name(name string, n spec.Network, others *neighbours) error {
 	s.warnings = append(s.warnings, fmt.Sprintf("the name %s on network %s works only within its stack, because it means "+
 		"%s to others: they can use the service's full name", name, n.Name, meaning))
 	return nil
-}
-
-// hasPrivateNames reports whether all nodes know spec.NameScope.
-func (s *Scope) hasPrivateNames() bool {
-	return s.st.Level() >= spec.LevelTeams && len(s.st.NodesWhere(func(n *spec.Node) bool { return n.Level < spec.LevelTeams })) == 0
 }
 
 // Private returns the names that the checked requests make private.
@@ -165,11 +157,11 @@ func (s *Scope) neighbours(network string) *neighbours {
 		}
 	}
 	out.shared, out.locked = askers[network] != nil, lockedOn[network]
-	prefer := s.hasPrivateNames()
 	for _, m := range members {
 		for on, names := range m.names {
 			// On another network, a name is safe if only its own stack asks for it.
-			safe := askers[on] == nil || on != network && prefer && m.stack != "" && len(askers[on]) == 1 && askers[on][m.stack]
+			onlyOwn := m.stack != "" && len(askers[on]) == 1 && askers[on][m.stack]
+			safe := askers[on] == nil || on != network && onlyOwn
 			for i, name := range names {
 				if lockedOn[on] {
 					out.ofLocked[name] = m.who

@@ -138,15 +138,13 @@ func TestRulesOfNames(t *testing.T) {
 		create("but none with a dot", on("proxy", "github.com")).
 		create("nor with a template that it controls", on("proxy", `{{index .Service.Labels "x"}}`))
 	guest().service("blog_db", on("proxy", "db")).service("blog_a", on("proxy", "DB")).
-		create("a guest's name that others use becomes private", on("proxy", "Db")).
-		downgrade().create("unless a node is too old for that", on("proxy", "db"))
+		create("a guest's name that others use becomes private", on("proxy", "Db"))
 	guest().task("Solo", "nginx", "proxy", "cache").create("names of single tasks count", on("proxy", "solo", "cache"))
 	guest().service("shop_db", on("proxy", "db")).create("the user's own don't", on("proxy", "db"))
 	guest().service("blog_db", on("blog_net", "db")).create("nor those on unrelated networks", on("proxy", "db"))
 
 	neighbour := func() *world { return guest().service("blog_web", on("proxy"), on("blog_net")) }
-	neighbour().service("blog_db", on("blog_net", "db")).create("a neighbour prefers its own stack's name on its other network", on("proxy", "db")).
-		downgrade().create("but not with an old node", on("proxy", "db"))
+	neighbour().service("blog_db", on("blog_net", "db")).create("a neighbour prefers its own stack's name on its other network", on("proxy", "db"))
 	neighbour().service("wiki_db", on("blog_net", "db")).create("a third stack's name there could be hidden", on("proxy", "db"))
 	neighbour().service("blog_db", on("blog_net", "db")).service("wiki_web", on("proxy"), on("blog_net")).
 		create("as could the name for a neighbour of another stack", on("proxy", "db"))
@@ -155,8 +153,7 @@ func TestRulesOfNames(t *testing.T) {
 	host := func() *world { return fresh().service("blog_db", on("shop_net", "db")) }
 	host().create("an owner takes a short name from its guests", on("shop_net", "db")).
 		create("a name with a dot stays private beside guests", on("shop_net", "github.com")).
-		create("and has no template", on("shop_net", "{{.Task.Slot}}.example.com")).
-		downgrade().create("and needs new nodes", on("shop_net", "github.com"))
+		create("and has no template", on("shop_net", "{{.Task.Slot}}.example.com"))
 	host().service("db", on("shop_net")).create("a guest keeps its own name", on("shop_net", "db"))
 	fresh().service("blog_db", on("shop_net", "a.test")).create("and a name with a dot", on("shop_net", "a.test"))
 	fresh().service("blog_web", on("shop_net"), on("proxy")).service("wiki_db", on("proxy", "db")).

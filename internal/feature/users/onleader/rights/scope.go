@@ -35,11 +35,7 @@ type Scope struct {
 // Of returns a user's scope. It is valid while the state doesn't change.
 func Of(st *state.State, u spec.User) *Scope {
 	s := &Scope{st: st, user: u, others: slices.DeleteFunc(st.Stacks(), u.Deploys), locks: map[string]bool{}, images: &imageUse{}}
-	grants := u.Grants
-	if st.Level() < spec.LevelTeams { // the user gets these when the level rises
-		grants = slices.Concat(grants, st.Data().EarlierGrants(u))
-	}
-	for _, text := range grants {
+	for _, text := range u.Grants {
 		if g, err := spec.ParseGrant(text); err == nil {
 			s.grants = append(s.grants, g)
 		}

@@ -61,14 +61,6 @@ func (w *world) node(n spec.Node) *world {
 	return w.apply(state.Command{UpsertNode: &state.UpsertNode{Node: n}})
 }
 
-// downgrade gives the first node an agent that knows no private names.
-func (w *world) downgrade() *world {
-	w.t.Helper()
-	n, _ := w.st.Node("n1")
-	n.Level = spec.LevelTeams - 1
-	return w.apply(state.Command{UpsertNode: &state.UpsertNode{Node: n}})
-}
-
 func (w *world) network(name string) *world {
 	w.t.Helper()
 	return w.apply(state.Command{CreateNetwork: &state.CreateNetwork{Network: spec.Network{ID: "id-" + name, Name: name, Labels: labelsOf(name)}}})

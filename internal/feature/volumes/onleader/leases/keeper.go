@@ -122,7 +122,7 @@ func (k *Keeper) Hold(ctx context.Context, node, holder string, starting []strin
 
 // Renew answers a node that asks for the leases of tasks that run, and of tasks that are about to start. It returns
 // those that are granted, and those that are over for good. The others may not start yet. A task that has another
-// holder is over for this one. holder is empty for an older agent.
+// holder is over for this one.
 func (k *Keeper) Renew(node, holder string, running, starting []string) (granted, over []string, err error) {
 	k.mu.Lock()
 	if k.renewed == nil {

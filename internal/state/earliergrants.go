@@ -1,6 +1,4 @@
-// Package earlier says what the users of earlier versions keep in an upgrade. The managers act on that, and
-// 'shoal upgrade check' tells it in advance.
-package earlier
+package state
 
 import (
 	"net/netip"
@@ -10,9 +8,9 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Grants returns the grants that a user lacks for what versions before feature level 16 allowed: the subnets and ports
+// earlierGrants returns the grants that a user lacks for what releases up to 0.3.0 allowed: the subnets and ports
 // that the user's stacks have, and all commands for granted volumes.
-func Grants(u spec.User, pools []netip.Prefix, networks []spec.Network, services []spec.Service) (out []string) {
+func earlierGrants(u spec.User, pools []netip.Prefix, networks []spec.Network, services []spec.Service) (out []string) {
 	if u.Role != spec.RoleDeploy {
 		return nil
 	}
