@@ -13,11 +13,12 @@ var (
 	inTask  = &Place{Kind: InTask, Label: "task web.1", ID: "web1"}
 )
 
-type machine struct{}
+// machine is a host with the address 192.0.2.1, and one next hop.
+type machine struct{ hop Hop }
 
 func (machine) IsLocal(a netip.Addr) bool { return a == netip.MustParseAddr("192.0.2.1") }
 func (machine) Function(uint64) string    { return "nf_hook_slow" }
-func (machine) NextHop(netip.Addr) Hop    { return Hop{} }
+func (m machine) NextHop(netip.Addr) Hop  { return m.hop }
 
 // stage is a node with two replicas of web, which publishes 8080 and 8081. Its clients come by eth0.
 type stage struct {
@@ -34,6 +35,7 @@ func newStage() *stage {
 	}
 	ports := []spec.Port{{Published: 8080, Target: 80, Protocol: spec.TCP, Mode: spec.PortIngress}, {Published: 8081, Target: 80, Protocol: spec.TCP, Mode: spec.PortIngress}}
 	v := &spec.View{
+		Peers:    []spec.Peer{{ID: "n2", Name: "node2", Number: 2, Addr: netip.MustParseAddr("192.0.2.2")}},
 		Networks: []spec.Network{{ID: "net", Name: "app", VNI: 4096, Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}}},
 		Catalog:  spec.NewCatalog([]spec.Service{{ID: "svc", Spec: spec.ServiceSpec{Name: "web", Ports: ports}, Ports: ports}}),
 		Roster: spec.NewRoster([]spec.Endpoint{
@@ -59,9 +61,9 @@ type call struct {
 	*stage
 	id                    uint32
 	client, asked, server netip.AddrPort
-	notes                 Notes
 	dropAt                *Place // of the next packet
 	reason                string
+	edits                 []func(*Sighting) // of the next packet
 }
 
 func (s *stage) call(client, asked, server string) *call {
@@ -87,14 +89,22 @@ func (c *call) send(notes Notes, flags uint8, seq, ack, length uint32) *call {
 	for i, place := range places {
 		c.now = c.now.Add(time.Microsecond)
 		x := Sighting{At: c.now, Place: place, Device: "eth0", Protocol: spec.TCP, Src: c.client, Dst: c.server, Conn: c.id,
-			Seq: first + seq, Ack: first + ack, Length: length, Kind: kinds[i], Notes: notes | c.notes, Flags: flags, TTL: 64}
+			Seq: first + seq, Ack: first + ack, Length: length, Kind: kinds[i], Notes: notes, Flags: flags, TTL: 64}
 		if place == host {
 			x.Dst = c.asked
 		}
 		if notes&Back != 0 {
 			x.Src, x.Dst = x.Dst, x.Src
 		}
-		if !c.busy && (place != c.dropAt || x.Kind == Received) {
+		for _, edit := range c.edits {
+			edit(&x)
+		}
+		if x.Kind == Repeated {
+			c.See(x, !c.busy)
+			break
+		}
+		passes := x.Kind != 0 && (place != c.dropAt || x.Kind == Received)
+		if passes && !c.busy {
 			c.See(x, true)
 		}
 		if place == c.dropAt {
@@ -106,6 +116,7 @@ func (c *call) send(notes Notes, flags uint8, seq, ack, length uint32) *call {
 			break
 		}
 	}
+	c.edits = nil
 	return c
 }
 

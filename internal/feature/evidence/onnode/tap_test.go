@@ -1,6 +1,8 @@
 package onnode
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +31,46 @@ func TestTapShare(t *testing.T) {
 		}
 		if got := ran.Hours(); got < tc.least || got > tc.most {
 			t.Errorf("%s: the tap has run for %.3f of the time, want %g to %g", name, got, tc.least, tc.most)
+		}
+	}
+}
+
+// TestCaptureSchedule lists the seconds at which a node turns its capture on (+) and off (-). The node is busy from
+// second 20 on, and its priority applies from second 30 on.
+func TestCaptureSchedule(t *testing.T) {
+	for _, tc := range []struct {
+		name      string
+		priority  evidence.Doubt
+		busyUntil int
+		want      string
+	}{
+		{"a busy node backs off, and then samples", 0, 200,
+			"+0 -20 +23 -23.5 +29.5 -30 +42 -42.5 +66.5 -67 +115 -117.5 +165.5 -168"},
+		{"a quiet node captures again", 0, 40,
+			"+0 -20 +23 -23.5 +29.5 -30 +42"},
+		{"a low priority has a small budget", evidence.Suspicion, 200,
+			"+0 -20 +23 -23.5 +29.5 -37.5 +49.5 -50 +74 -75.5 +123.5 -126 +174 -176.5"},
+		{"a high priority has a large one", evidence.Alarm, 200,
+			"+0 -20 +23 -23.5 +29.5 -71.5 +83.5 -84.5 +108.5 -110 +158 -161"},
+	} {
+		var p tap
+		var got []string
+		for tick := range 400 {
+			second := float64(tick) / 2
+			now := time.Unix(1e9, 0).Add(time.Duration(tick) * time.Second / 2)
+			busy := p.on && second >= 20 && second < float64(tc.busyUntil)
+			priority := tc.priority
+			if second < 30 {
+				priority = 0
+			}
+			p.advance(now, busy)
+			if on := p.wanted(now, busy, false, priority); on != p.on {
+				p.turn(now, on)
+				got = append(got, fmt.Sprint(map[bool]string{true: "+", false: "-"}[on], second))
+			}
+		}
+		if got := strings.Join(got, " "); got != tc.want {
+			t.Errorf("%s:\n got %q\nwant %q", tc.name, got, tc.want)
 		}
 	}
 }
