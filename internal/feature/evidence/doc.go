@@ -1,13 +1,22 @@
-// Package evidence tells trace, doctor and flows what has happened to real packets.
+// Package evidence tells trace, doctor and flows what has happened to real packets. It is pure, and no part of it knows
+// a list of causes.
 //
-// The kernel reports sightings: one packet's headers at one place. A [Conn] joins those of a connection, and finds the
-// packet that got no answer. A [Record] sums the outcomes up by their [Ends], and finds the ways on which all
-// connections fail. A [Scene] puts an outcome into words. No part knows a list of causes. This package is pure.
+// # From packets to warnings
+//
+//  1. A [Sighting] is one packet's headers at one place of the node. A [Trail] is all sightings of one packet.
+//  2. A [Conn] joins the trails of a connection. Its phase selects the rules that give its [Outcome], which names the
+//     packet that got no answer (judge.go). After the handshake, these rules look for signs of a stall (stall.go).
+//  3. A [Tracker] judges all connections, and adds their outcomes to a [Record]. The record has a [Way] for each pair of [Ends].
+//  4. A [Fault] is some ways on which all connections fail. Scans and bans are no faults (noise.go).
+//  5. A [Scene] is what the node knows of the cluster. It names the ends, and puts an outcome into words (verdict.go).
+//
+// The kernel always reports drops and retransmissions. It reports other packets only during the capture, which a busy
+// node runs by its [Priority]. So a busy node sees failures, but may miss successes.
 //
 // # Map
 //
 //   - host: the eBPF programs, conntrack as their substitute, and the sockets of a trace
-//   - onnode: keeps the node's record, decides when the tap runs, and serves the API, doctor and the metrics
+//   - onnode: keeps the node's record, decides when the capture runs, and serves the API, doctor and the metrics
 //
 // Elsewhere: internal/feature/trace/evidence*.go, integration/evidence*_test.go.
 //

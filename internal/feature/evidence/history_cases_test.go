@@ -10,7 +10,7 @@ import (
 
 // priority names how much the node needs its capture.
 func priority(p *player) string {
-	return map[Doubt]string{0: "none", Suspicion: "low", Alarm: "high"}[p.Doubt(p.now)]
+	return map[Priority]string{NoPriority: "none", LowPriority: "low", HighPriority: "high"}[p.CapturePriority(p.now)]
 }
 
 // ways describes the record's ways, and counts its faults.

@@ -22,8 +22,8 @@ type Kernel interface {
 type Watcher interface {
 	// Cover sets the namespaces, the published ports and the addresses on LANs whose connections are followed.
 	Cover(places []Place, ports []uint16, onLAN []netip.Addr) error
-	// Tap starts or ends the sightings at devices.
-	Tap(on bool) error
+	// Capture starts or ends the sightings at devices.
+	Capture(on bool) error
 	// Prefer has the connections with some tags followed. With eager, more of the others are.
 	Prefer(tags []uint32, eager bool) error
 	// Await waits until Read has something, or for some time. It returns false after Close.
@@ -35,10 +35,10 @@ type Watcher interface {
 
 // Load says what the programs couldn't do.
 type Load struct {
-	Busy     bool // the tap has run too often since it began
+	Busy     bool // the capture has run too often since it began
 	Lost     bool // sightings were lost since the last Read
 	Skips    bool // connections weren't followed in the last seconds
-	Suspects bool // in the last seconds, a socket has ended without a reply while the tap was off
+	Suspects bool // in the last seconds, a socket has ended without a reply while the capture was off
 }
 
 // Attempt is a connection that a trace sends.

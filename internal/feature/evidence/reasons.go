@@ -1,14 +1,12 @@
 package evidence
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // The kernel's names for drops, without SKB_DROP_REASON_.
 const (
-	firewall = "NETFILTER_DROP"
-	noSocket = "NO_SOCKET"
+	firewall     = "NETFILTER_DROP"
+	noSocket     = "NO_SOCKET"
+	socketFilter = "SOCKET_FILTER"
 )
 
 // Meanings of ICMP errors.
@@ -20,14 +18,20 @@ const (
 
 // harmless reports whether TCP has a reason to discard a packet of a healthy connection.
 func harmless(name string) bool {
+	switch name {
+	case "", "SOCKET_CLOSE":
+		return true
+	case "TCP_CSUM", "TCP_MINTTL", "TCP_LISTEN_OVERFLOW", "TCP_RFC7323_PAWS":
+		return false
+	}
 	signed := strings.HasPrefix(name, "TCP_MD5") || strings.HasPrefix(name, "TCP_AO")
-	return name == "" || name == "SOCKET_CLOSE" ||
-		strings.HasPrefix(name, "TCP_") && !signed && !slices.Contains([]string{"TCP_CSUM", "TCP_MINTTL", "TCP_LISTEN_OVERFLOW", "TCP_RFC7323_PAWS"}, name)
+	return strings.HasPrefix(name, "TCP_") && !signed
 }
 
 // IsGrave reports whether a drop by TCP or UDP is worth a sighting on a busy node, where full sockets are common.
 func IsGrave(name string) bool {
-	return !harmless(name) && !strings.HasPrefix(name, "SOCKET_") && name != "QUEUE_PURGE" && name != "PROTO_MEM"
+	bySocket := strings.HasPrefix(name, "SOCKET_") || name == "QUEUE_PURGE" || name == "PROTO_MEM"
+	return !harmless(name) && !bySocket
 }
 
 // droppers translates the kernel's words: the beginnings of its names for drops, and of the functions that drop without

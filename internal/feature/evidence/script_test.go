@@ -86,7 +86,7 @@ var drops = map[string]struct {
 }
 
 var edits = map[string]func(*Sighting){
-	"zero-window": func(x *Sighting) { x.Shut = true },
+	"zero-window": func(x *Sighting) { x.ZeroWindow = true },
 	"last":        func(x *Sighting) { x.Notes |= Last },
 	"traced":      func(x *Sighting) { x.Notes |= Tagged },
 	"bare":        func(x *Sighting) { x.Notes |= Bare },

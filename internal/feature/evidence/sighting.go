@@ -1,12 +1,12 @@
 package evidence
 
 import (
-	"cmp"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // PlaceKind is a kind of network namespace. The programs have the same numbers.
@@ -35,7 +35,7 @@ const (
 	Received  Kind = iota + 1
 	Sent           // after the device's queue
 	Dropped        // for the sighting's Code
-	Repeated       // by its socket
+	Repeated       // its socket retransmits it
 	Rejected       // an ICMP error quotes the packet
 	Discarded      // by TCP, after it has arrived well
 	Tracked        // conntrack has the connection
@@ -86,51 +86,60 @@ type Sighting struct {
 	Kind             Kind
 	Notes            Notes
 	Flags, TTL       uint8
-	Shut             bool // TCP's window is 0
+	ZeroWindow       bool // TCP's window is 0
 }
 
-// isInner reports whether the device leads to a namespace of the node. Shoal calls a task's devices eth0, eth1 and so on.
-// Another one is the task's own, like that of a VPN.
+// side is one of the two ends of a connection.
+type side bool
+
+const (
+	client side = false
+	server side = true
+)
+
+func (s side) other() side { return !s }
+
+func (s *Sighting) noted(n Notes) bool  { return s.Notes&n != 0 }
+func (s *Sighting) sender() side        { return side(s.noted(Back)) }
+func (s *Sighting) in(k PlaceKind) bool { return s.Place.Kind == k }
+
+// is reports whether something has happened to the packet in a kind of place.
+func (s *Sighting) is(kind Kind, place PlaceKind) bool { return s.Kind == kind && s.in(place) }
+
+// opens reports whether the packet can be the first of a connection.
+func (s *Sighting) opens() bool {
+	return s.sender() == client && (s.Flags == SYN || s.Protocol != spec.TCP)
+}
+
+// samePacket reports whether two sightings of a connection have the same headers. A large packet may be split on its way,
+// so the lengths can differ.
+func (s *Sighting) samePacket(o *Sighting) bool {
+	sameNumbers := s.Seq == o.Seq && s.Ack == o.Ack
+	sameType := s.Flags == o.Flags && (s.Length == 0) == (o.Length == 0)
+	return sameNumbers && sameType && s.sender() == o.sender()
+}
+
+// samePoint reports whether two sightings are from the same point of a packet's way through the node.
+func (s *Sighting) samePoint(o *Sighting) bool {
+	return s.Place == o.Place && s.Kind == o.Kind && s.Device == o.Device
+}
+
+// coincides reports whether two sightings are so close in time that one can have caused the other.
+func (s *Sighting) coincides(o *Sighting) bool { return s.At.Sub(o.At).Abs() < transitTime }
+
+// isInner reports whether the device leads to a namespace of the node.
 func (s *Sighting) isInner() bool {
-	return s.Place.Kind == InNetwork || s.Device == "lo" || s.Place.Kind == InHost && strings.HasPrefix(s.Device, reserved.DevEgress) ||
-		s.Place.Kind == InTask && strings.HasPrefix(s.Device, "eth")
+	if s.Device == "lo" {
+		return true
+	}
+	switch s.Place.Kind {
+	case InHost:
+		return strings.HasPrefix(s.Device, reserved.DevEgress)
+	case InTask: // Shoal calls a task's devices eth0, eth1 and so on. Another one is the task's own, like that of a VPN
+		return strings.HasPrefix(s.Device, "eth")
+	}
+	return s.in(InNetwork)
 }
 
 // leaves reports whether the packet goes where the node can't see it.
 func (s *Sighting) leaves() bool { return s.Kind == Sent && !s.isInner() }
-
-// Trail is the sightings of one packet, in their order.
-type Trail []Sighting
-
-func (t Trail) first() *Sighting { return &t[0] }
-func (t Trail) last() *Sighting  { return &t[len(t)-1] }
-func (t Trail) back() bool       { return t[0].Notes&Back != 0 }
-func (t Trail) has(f uint8) bool { return t[0].Flags&f != 0 }
-func (t Trail) dropped() bool    { return t.last().Kind == Dropped }
-
-// forwarded reports whether the host has passed the packet on. Then it has no socket of the connection.
-func (t Trail) forwarded() bool {
-	var first, last Kind
-	for _, s := range t {
-		if s.Place.Kind == InHost {
-			first, last = cmp.Or(first, s.Kind), s.Kind
-		}
-	}
-	return first == Received && last == Sent
-}
-
-// forward returns the trail as a packet of the client would have left it.
-func (t Trail) forward() Trail {
-	if !t.back() {
-		return t
-	}
-	out := make(Trail, len(t))
-	for i, s := range t {
-		s.Src, s.Dst = s.Dst, s.Src
-		out[len(t)-1-i] = s
-	}
-	return out
-}
-
-// after compares sequence numbers, which wrap around.
-func after(a, b uint32) bool { return int32(a-b) > 0 }

@@ -26,7 +26,7 @@ type stage struct {
 	Scene
 	now   time.Time
 	conns uint32
-	busy  bool // the tap is off
+	busy  bool // the capture is off
 }
 
 func newStage() *stage {
@@ -50,7 +50,7 @@ func (s *stage) wait(d time.Duration) {
 	for ; d > 0; d -= 250 * time.Millisecond {
 		s.now = s.now.Add(250 * time.Millisecond)
 		if !s.busy {
-			s.Tapped += 250 * time.Millisecond
+			s.Captured += 250 * time.Millisecond
 		}
 		s.Judge(s.Scene, s.now)
 	}

@@ -22,9 +22,40 @@ type Followed struct {
 	Outcome Outcome
 	Ours    bool // see [Scene.Ends]
 
-	recorded Outcome
-	judged   time.Time
-	named    int // the length of the trail that has given Ends
+	recorded Outcome   // the last one that the record has got
+	judged   time.Time // zero: a sighting has come since
+	named    int       // the length of the trail that has given Ends
+}
+
+// endedWell reports whether the connection has closed, and no packet lacks its answer.
+func (c *Followed) endedWell() bool { return c.Outcome.Closed && c.Outcome.Lost == nil }
+
+// isDue reports whether a new sighting or a timeout can change the connection's outcome.
+func (c *Followed) isDue() bool {
+	return c.judged.IsZero() || !c.endedWell() && c.judged.Sub(c.seen) <= 2*AnswerTimeout
+}
+
+// keepFor returns how long the connection is kept after its last sighting.
+func (c *Followed) keepFor() time.Duration {
+	refused := c.Outcome.Closed && c.Outcome.Stage == FirstPacket
+	if c.endedWell() || refused {
+		return keepEnded
+	}
+	return keepOpen
+}
+
+// isUsers reports whether the connection is one of Shoal's users, and no trace.
+func (c *Followed) isUsers() bool { return c.Ours && !c.Outcome.Opening.traced() }
+
+// isDecided reports whether the outcome can replace the recorded one. A failure stands until the connection comes further.
+func (c *Followed) isDecided() bool {
+	switch {
+	case c.Outcome.State == Open:
+		return false
+	case c.Outcome.State == Failed:
+		return true
+	}
+	return c.recorded.State != Failed || c.Outcome.Lost == nil
 }
 
 // Tracker judges connections by their sightings, and keeps the outcomes in its record.
@@ -34,7 +65,7 @@ type Tracker struct {
 	Failures map[string]uint64
 
 	conns    map[uint32]*Followed
-	troubled time.Time // when a packet was last dropped or repeated while the tap was off
+	troubled time.Time // when a packet was last dropped or retransmitted while the capture was off
 }
 
 // NewTracker returns a tracker that has seen nothing.
@@ -42,8 +73,8 @@ func NewTracker() *Tracker {
 	return &Tracker{Record: NewRecord(), Failures: map[string]uint64{}, conns: map[uint32]*Followed{}}
 }
 
-// See takes a sighting. tapped says whether the devices are watched.
-func (t *Tracker) See(s Sighting, tapped bool) {
+// See takes a sighting. capturing says whether the capture is on.
+func (t *Tracker) See(s Sighting, capturing bool) {
 	c := t.conns[s.Conn]
 	if c == nil && s.Kind == Rejected {
 		return
@@ -52,14 +83,14 @@ func (t *Tracker) See(s Sighting, tapped bool) {
 		c = &Followed{}
 		t.conns[s.Conn] = c
 	}
-	c.add(s, tapped)
+	c.add(s, capturing)
 	c.judged = time.Time{}
 }
 
 // Interrupt notes that sightings are missing from now on, so that their lack proves nothing.
 func (t *Tracker) Interrupt() {
 	for _, c := range t.conns {
-		c.whole = false
+		c.complete = false
 	}
 }
 
@@ -68,11 +99,10 @@ func (t *Tracker) Judge(s Scene, now time.Time) (pending bool) {
 	var due []*Followed
 	size := 0
 	for id, c := range t.conns {
-		ended := c.Outcome.Closed && c.Outcome.Lost == nil
 		switch {
-		case c.judged.IsZero() || !ended && c.judged.Sub(c.seen) <= 2*Patience:
+		case c.isDue():
 			due = append(due, c)
-		case now.Sub(c.seen) > keepOpen || (ended || c.Outcome.Stage == FirstPacket && c.Outcome.Closed) && now.Sub(c.seen) > keepEnded:
+		case now.Sub(c.seen) > c.keepFor():
 			delete(t.conns, id)
 			continue
 		}
@@ -89,21 +119,36 @@ func (t *Tracker) Judge(s Scene, now time.Time) (pending bool) {
 }
 
 func (t *Tracker) judge(c *Followed, s Scene, now time.Time) {
-	if way := c.way(); len(way) != c.named {
-		c.Ends, c.Ours = s.Ends(way)
-		c.named = len(way)
+	if opening := c.opening(); len(opening) != c.named {
+		c.Ends, c.Ours = s.Ends(opening)
+		c.named = len(opening)
 	}
-	o, was := c.judge(now, t.habitsOf(c.Ends)), c.recorded
-	c.Outcome, c.judged = o, now
-	if c.untapped && c.Ours && o.Lost != nil && !s.intended(c.Ends, o) && t.ways[c.Ends].isNew(now) {
+	c.Outcome, c.judged = c.judge(now, t.historyOf(c.Ends)), now
+	if !c.capturing && t.isNewTrouble(c, s, now) {
 		t.troubled = later(t.troubled, c.seen)
 	}
-	// A failure stands until the connection comes further.
-	undecided := o.State == Open || was.State == Failed && o.State != Failed && o.Lost != nil
-	if undecided || !c.Ours || o.Way.first().Notes&Tagged != 0 || o.State == Failed && s.intended(c.Ends, o) {
+	if c.isDecided() && c.isUsers() {
+		t.record(c, s)
+	}
+}
+
+// isNewTrouble reports whether a packet lacks its answer on a way that has had no failure lately.
+func (t *Tracker) isNewTrouble(c *Followed, s Scene, now time.Time) bool {
+	if !c.Ours || c.Outcome.Lost == nil || s.intended(c.Ends, c.Outcome) {
+		return false
+	}
+	w := t.ways[c.Ends]
+	return w == nil || !w.failedLately(now)
+}
+
+// record adds a connection's outcome to the record and to the counters, unless the connection is meant to fail.
+func (t *Tracker) record(c *Followed, s Scene) {
+	o, was := c.Outcome, c.recorded
+	if o.State == Failed && s.intended(c.Ends, o) {
 		return
 	}
-	if o.State == Failed && was.State != Failed && o.End != EndMute { // that may be taken back
+	newlyFailed := o.State == Failed && was.State != Failed
+	if newlyFailed && o.End != EndMute { // a silent client may yet send, and a counter can't go back
 		end, _ := s.end(c.Ends, o)
 		t.Failures[end]++
 	}
@@ -117,7 +162,7 @@ func (t *Tracker) judge(c *Followed, s Scene, now time.Time) {
 func (t *Tracker) shrink(size int) {
 	worth := func(id uint32) time.Time {
 		c := t.conns[id]
-		if c.Outcome.Lost != nil || c.Outcome.Way.first().Notes&Tagged != 0 {
+		if c.Outcome.Lost != nil || c.Outcome.Opening.traced() {
 			return c.seen.Add(keepEnded)
 		}
 		return c.seen
@@ -133,22 +178,25 @@ func (t *Tracker) shrink(size int) {
 
 // Undecided returns how long it can take until the wanted connections that lack an answer now count as failed.
 func (t *Tracker) Undecided(now time.Time, wanted func(Ends) bool) (wait time.Duration) {
+	const longest = AnswerTimeout + transitTime
 	for _, c := range t.conns {
-		o := c.Outcome
-		if o.Lost != nil && o.State != Failed && c.Ours && o.Way.first().Notes&Tagged == 0 && wanted(c.Ends) {
-			wait = max(wait, o.Since.Add(Patience+samePass).Sub(now))
+		waiting := c.Outcome.Lost != nil && c.Outcome.State != Failed
+		if waiting && c.isUsers() && wanted(c.Ends) {
+			wait = max(wait, c.Outcome.Since.Add(longest).Sub(now))
 		}
 	}
-	return min(wait, Patience+samePass)
+	return min(wait, longest)
 }
 
 // Since returns the connections that were judged, and whose first packet was seen after a time, the oldest first.
 func (t *Tracker) Since(at time.Time) (out []Followed) {
 	for _, c := range t.conns {
-		if way := c.Outcome.Way; way != nil && way.first().At.After(at) && !way.back() && !way.has(ACK|RST) {
+		opening := c.Outcome.Opening
+		sawFirstPacket := opening != nil && opening.sender() == client && !opening.has(ACK|RST)
+		if sawFirstPacket && opening.began().After(at) {
 			out = append(out, *c)
 		}
 	}
-	slices.SortFunc(out, func(a, b Followed) int { return a.Outcome.Way.first().At.Compare(b.Outcome.Way.first().At) })
+	slices.SortFunc(out, func(a, b Followed) int { return a.Outcome.Opening.began().Compare(b.Outcome.Opening.began()) })
 	return out
 }

@@ -54,7 +54,8 @@ func (t testimony) memoryOf(p *Path) (m memory) {
 			}
 		}
 		// A later node may have left out the success that the first one has seen.
-		if failing != nil && (m.failing != nil || m.workedAgo == 0 || failing.GetFailedAgoMs() < m.workedAgo+evidence.Patience.Milliseconds()) {
+		noSuccessSince := m.workedAgo == 0 || failing.GetFailedAgoMs() < m.workedAgo+evidence.AnswerTimeout.Milliseconds()
+		if failing != nil && (m.failing != nil || noSuccessSince) {
 			m.failing, m.failedAgo = append(m.failing, view{h.node, failing.GetLast()}), sooner(m.failedAgo, failing.GetFailedAgoMs())
 		}
 		if i == 0 {

@@ -169,7 +169,11 @@ func answered(fd int, a evidence.Attempt) bool {
 	const echoSize = 12
 	var b [128]byte
 	n, _ := unix.Read(fd, b[:])
-	return n >= echoSize && (b[n-echoSize] == 0 || b[n-echoSize] == 129) && binary.BigEndian.Uint32(b[n-4:]) == a.Number
+	if n < echoSize {
+		return false
+	}
+	isEchoReply := b[n-echoSize] == 0 || b[n-echoSize] == 129
+	return isEchoReply && binary.BigEndian.Uint32(b[n-4:]) == a.Number
 }
 
 // finish closes a connection, and waits for the acknowledgement. That shows that packets pass after the handshake.

@@ -59,7 +59,7 @@ func (d *decoder) decode(report []byte) (evidence.Sighting, bool) {
 		At: d.boot.Add(time.Duration(r.At)), Place: d.places[r.Netns], Device: strings.ToValidUTF8(unix.ByteSliceToString(r.Device[:]), "?"),
 		Src: netip.AddrPortFrom(addrOf(&r.Tuple.Src), r.Tuple.SrcPort), Dst: netip.AddrPortFrom(addrOf(&r.Tuple.Dst), r.Tuple.DstPort),
 		Conn: r.Connection, Seq: r.Seq, Ack: r.Ack, Length: r.Length, MAC: r.Mac, Location: r.Location,
-		Kind: evidence.Kind(r.Kind), Notes: evidence.Notes(r.Notes), Flags: r.Flags, TTL: r.Ttl, Shut: r.Shut != 0, Protocol: evidence.ICMP,
+		Kind: evidence.Kind(r.Kind), Notes: evidence.Notes(r.Notes), Flags: r.Flags, TTL: r.Ttl, ZeroWindow: r.Shut != 0, Protocol: evidence.ICMP,
 	}
 	switch r.Tuple.Protocol {
 	case unix.IPPROTO_TCP:
@@ -96,7 +96,11 @@ var icmpErrors = []struct {
 
 func icmpError(v6 bool, typeAndCode uint32) string {
 	for _, e := range icmpErrors {
-		if v6 && e.v6 == typeAndCode || !v6 && e.v4 == typeAndCode {
+		known := e.v4
+		if v6 {
+			known = e.v6
+		}
+		if known == typeAndCode {
 			return e.meaning
 		}
 	}

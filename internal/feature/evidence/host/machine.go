@@ -64,7 +64,9 @@ func (k *Kernel) Function(location uint64) string {
 	name, nearest := "", uint64(0)
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		hex, rest, _ := strings.Cut(lines.Text(), " ")
-		if at, err := strconv.ParseUint(hex, 16, 64); err == nil && at < location && at > nearest && len(rest) > 2 {
+		at, err := strconv.ParseUint(hex, 16, 64)
+		nearer := nearest < at && at < location
+		if err == nil && nearer && len(rest) > 2 {
 			name, nearest = rest[2:], at
 		}
 	}

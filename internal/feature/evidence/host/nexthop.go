@@ -62,7 +62,8 @@ func (k *Kernel) NextHop(to netip.Addr) evidence.Hop {
 func askNextHop(ctx context.Context, to netip.Addr) string {
 	hop, device := routeTo(to)
 	n := entryOf(neighbours(), hop, device)
-	if n.IP == nil || n.State&(netlink.NUD_PERMANENT|netlink.NUD_NOARP) != 0 || n.Flags&^netlink.NTF_ROUTER != 0 || n.FlagsExt != 0 {
+	managed := n.State&(netlink.NUD_PERMANENT|netlink.NUD_NOARP) != 0 || n.Flags&^netlink.NTF_ROUTER != 0 || n.FlagsExt != 0
+	if n.IP == nil || managed {
 		return evidence.Unsent
 	}
 	if n.State&unresolved == 0 {

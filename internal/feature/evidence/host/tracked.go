@@ -46,8 +46,9 @@ func (*Kernel) Tracked(place *evidence.Place) (out []evidence.Outcome, err error
 			for _, c := range conns {
 				// The kernel rounds the time that is left down.
 				age := time.Duration(max(0, full[c.TCPState]-int(c.Timeout)-1)) * time.Second
-				failed := c.TCPState <= vnl.TCP_CONNTRACK_SYN_RECV && age > evidence.Patience
-				if c.Proto == unix.IPPROTO_TCP && age < evidence.Remembered && (c.Assured || failed) {
+				failed := c.TCPState <= vnl.TCP_CONNTRACK_SYN_RECV && age > evidence.AnswerTimeout
+				decided := c.Assured || failed
+				if c.Proto == unix.IPPROTO_TCP && age < evidence.Remembered && decided {
 					out = append(out, outcomeOf(c, place, time.Now().Add(-age)))
 				}
 			}
@@ -62,14 +63,14 @@ func outcomeOf(c nft.Conn, place *evidence.Place, at time.Time) evidence.Outcome
 	went, answer := came, came
 	went.Src, went.Dst = c.Reply.Dst, c.Reply.Src
 	answer.Src, answer.Dst, answer.Notes = c.Orig.Dst, c.Orig.Src, evidence.Back
-	o := evidence.Outcome{State: evidence.Failed, Since: at, Tried: at, Way: evidence.Trail{came, went}, End: evidence.EndUnknown}
+	o := evidence.Outcome{State: evidence.Failed, Since: at, Tried: at, Opening: evidence.Trail{came, went}, End: evidence.EndUnknown}
 	switch {
 	case c.Assured:
 		o.State, o.Opened, o.End = evidence.Answered, at, ""
 	case c.TCPState == vnl.TCP_CONNTRACK_SYN_RECV:
 		o.Stage, o.Lost = evidence.FirstAnswer, evidence.Trail{answer}
 	default:
-		o.Stage, o.Lost = evidence.FirstPacket, o.Way
+		o.Stage, o.Lost = evidence.FirstPacket, o.Opening
 	}
 	return o
 }

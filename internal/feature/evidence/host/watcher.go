@@ -23,13 +23,13 @@ import (
 // watcher is an evidence.Watcher.
 type watcher struct {
 	decoder
-	objects     watchObjects
-	always, tap []link.Link
-	ring        *ringbuf.Reader
-	ready       *os.File // the ring again, for Go's poller
-	tags        []uint32
-	onLAN       [][16]byte
-	lostAt      uint64
+	objects         watchObjects
+	always, capture []link.Link
+	ring            *ringbuf.Reader
+	ready           *os.File // the ring again, for Go's poller
+	tags            []uint32
+	onLAN           [][16]byte
+	lostAt          uint64
 }
 
 // Watch implements evidence.Kernel.
@@ -105,7 +105,7 @@ func detach(links []link.Link) {
 }
 
 func (w *watcher) Close() {
-	detach(slices.Concat(w.always, w.tap))
+	detach(slices.Concat(w.always, w.capture))
 	if w.ready != nil {
 		w.ready.Close()
 	}
@@ -172,13 +172,14 @@ func inodeOf(netns string) (uint32, error) {
 	return uint32(st.Ino), err
 }
 
-func (w *watcher) Tap(on bool) (err error) {
-	detach(w.tap)
-	w.tap = nil
+// Capture attaches or detaches the programs at the devices, which the C source calls the tap.
+func (w *watcher) Capture(on bool) (err error) {
+	detach(w.capture)
+	w.capture = nil
 	if on {
-		w.tap, err = attach(w.objects.ShoalReceived, w.objects.ShoalSent, w.objects.ShoalUnsent)
+		w.capture, err = attach(w.objects.ShoalReceived, w.objects.ShoalSent, w.objects.ShoalUnsent)
 	}
-	return errors.Join(err, w.objects.Tapped.Set(uint32(len(w.tap))), w.objects.Busy.Set(uint32(0)))
+	return errors.Join(err, w.objects.Tapped.Set(uint32(len(w.capture))), w.objects.Busy.Set(uint32(0)))
 }
 
 func (w *watcher) Prefer(tags []uint32, eager bool) error {

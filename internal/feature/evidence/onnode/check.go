@@ -34,7 +34,7 @@ func (w *Witness) Check(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
 	case len(faults) > maxFaults:
 		r.Add(name, doctor.Warn(fmt.Sprintf("all connections fail on more paths (%d)", len(faults)-maxFaults), "see 'shoal flows' on a manager"))
 	case len(faults) > 0:
-	case f.blind != nil && f.blind != errNoNetwork:
+	case f.lacksPrograms():
 		r.Add(name, doctor.OK("conntrack shows no path on which all handshakes hang; this node can't see drops or later packets, because "+doctor.OneLine(f.blind.Error())))
 	case f.busy:
 		r.Add(name, doctor.OK("no path is known to lose all its connections; this node is busy, and looks closely only after a sign of trouble"))

@@ -101,7 +101,7 @@ func (n *node) hangFor(seconds int) {
 	for range seconds {
 		x := syn(8080, evidence.Tracked)
 		o := evidence.Outcome{State: evidence.Failed, Since: x.At, Tried: x.At, Stage: evidence.FirstPacket, End: evidence.EndUnknown}
-		o.Way, o.Lost = evidence.Trail{x}, evidence.Trail{x}
+		o.Opening, o.Lost = evidence.Trail{x}, evidence.Trail{x}
 		n.with(func() { n.conntrack = append(n.conntrack, o) })
 		time.Sleep(time.Second)
 	}
@@ -128,7 +128,7 @@ func (k fakeKernel) Tracked(*evidence.Place) ([]evidence.Outcome, error) {
 	return k.conntrack, nil
 }
 
-func (k fakeKernel) Tap(on bool) error {
+func (k fakeKernel) Capture(on bool) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.capturing = on

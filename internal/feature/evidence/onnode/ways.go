@@ -1,10 +1,9 @@
 package onnode
 
 import (
+	"cmp"
 	"context"
-	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -16,84 +15,6 @@ import (
 // maxFaults bounds the faults that doctor lists, and whose rules are looked up.
 const maxFaults = 8
 
-// findings is the node's record at one time.
-type findings struct {
-	evidence.Scene
-	ways   []evidence.Summary
-	faults []evidence.Fault
-	blind  error
-	busy   bool // the tap has lately been off
-}
-
-// findings returns the record. Conntrack stands in for the programs where they don't run.
-func (w *Witness) findings() findings {
-	w.step(true)
-	f, now := findings{Scene: w.scene()}, time.Now()
-	w.mu.Lock()
-	f.ways, f.faults, f.blind = w.tracker.Ways(now), w.tracker.Faults(f.Scene, now), w.blind
-	f.busy = w.watcher != nil && now.Sub(w.tap.rested) < evidence.BrokenAfter
-	w.mu.Unlock()
-	if !f.busy && (f.blind == nil || f.blind == errNoNetwork) {
-		return f
-	}
-	// A busy node has no socket that repeats the packets which it only forwards. The host's conntrack has those.
-	places := f.Places()
-	if f.busy {
-		places = places[:1]
-	}
-	type call struct {
-		client netip.Addr
-		asked  netip.AddrPort
-	}
-	known := map[call]bool{}
-	for _, way := range f.ways {
-		if way.Failing || now.Sub(way.WorkedAt) < evidence.BrokenAfter {
-			known[call{way.Ends.Client, way.Ends.Asked}] = true
-		}
-	}
-	record := w.tracked.read(w.cfg.Kernel, f.Scene, places)
-	f.ways = append(f.ways, slices.DeleteFunc(record.Ways(now), func(x evidence.Summary) bool { return known[call{x.Ends.Client, x.Ends.Asked}] })...)
-	f.faults = append(f.faults, slices.DeleteFunc(record.Faults(f.Scene, now), func(x evidence.Fault) bool {
-		return slices.ContainsFunc(x.Ways, func(way evidence.Way) bool { return known[call{way.Ends.Client, way.Ends.Asked}] })
-	})...)
-	return f
-}
-
-// tracked is a record that is made of conntrack's entries when somebody asks.
-type tracked struct {
-	mu     sync.Mutex
-	record *evidence.Record // it doesn't change
-	until  time.Time
-}
-
-func (t *tracked) read(kernel evidence.Kernel, s evidence.Scene, places []evidence.Place) *evidence.Record {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	start := time.Now()
-	if start.Before(t.until) {
-		return t.record
-	}
-	var all []evidence.Outcome
-	for _, place := range places {
-		if place.Kind != evidence.InTask {
-			outcomes, _ := kernel.Tracked(&place) // a namespace may just have gone
-			all = append(all, outcomes...)
-		}
-	}
-	slices.SortFunc(all, func(a, b evidence.Outcome) int { return a.Since.Compare(b.Since) })
-	t.record = evidence.NewRecord()
-	for _, o := range all {
-		// Several namespaces track a connection. The one that knows its client best counts.
-		e, ours := s.Ends(o.Way)
-		inside := e.Kind == evidence.FromTask || e.Kind == evidence.FromProxy
-		if ours && inside == (o.Way[0].Place.Kind == evidence.InNetwork) {
-			t.record.Add(e, o, evidence.Outcome{})
-		}
-	}
-	t.until = time.Now().Add(min(100*time.Since(start), evidence.BrokenAfter/2))
-	return t.record
-}
-
 // fault is an evidence.Fault in words.
 type fault struct {
 	evidence.Fault
@@ -104,27 +25,47 @@ type fault struct {
 // own rules cause, which isolate on purpose.
 func (w *Witness) explain(ctx context.Context, f findings) (out []fault) {
 	for i, x := range f.faults {
-		e, o := x.Ways[0].Ends, x.Ways[0].Last
-		seen := f.Describe(e, o)
-		if i < maxFaults && seen.GetEnd() == evidence.EndDropped && o.Stage <= evidence.FirstAnswer && e.From == "" && e.Kind != evidence.FromProxy {
-			resp, _ := w.cfg.Walk(ctx, &shoalv1.TraceRequest{ // without the computed way, the words of the evidence stand
-				Task: e.ClientTask, Outside: e.Kind == evidence.FromOutside, Protocol: e.Protocol, Src: e.Client.String(),
-				SrcPort: uint32(o.Way[0].Src.Port()), Dst: e.Asked.Addr().String(), DstPort: uint32(e.Asked.Port()),
-			})
-			if steps := resp.GetSteps(); len(steps) > 0 && (resp.GetEnd() == trace.Dropped || resp.GetEnd() == trace.Refused) {
-				if last := steps[len(steps)-1]; last.GetRule() != "" && last.GetWhere() == "host" && last.GetKind() == "" &&
-					o.Lost[len(o.Lost)-1].ByFirewall() && resp.GetCause().GetCode() != cause.HostFirewall {
-					continue
-				}
-				seen.Verdict = resp.GetEnd() + " at " + f.Node + ": " + resp.GetReason()
-				if resp.GetHint() != "" {
-					seen.Hint = resp.GetHint()
-				}
+		way := x.Ways[0]
+		seen := f.Describe(way.Ends, way.Last)
+		var computed *shoalv1.TraceResponse
+		if i < maxFaults && seen.GetEnd() == evidence.EndDropped {
+			computed = w.computeDrop(ctx, way)
+		}
+		if computed != nil {
+			if isolates(computed, way.Last.Lost) {
+				continue
 			}
+			seen.Verdict = computed.GetEnd() + " at " + f.Node + ": " + computed.GetReason()
+			seen.Hint = cmp.Or(computed.GetHint(), seen.GetHint())
 		}
 		out = append(out, fault{x, seen})
 	}
 	return out
+}
+
+// computeDrop returns the computed way of a dropped handshake. It returns nil unless that way begins on this node, and ends
+// in a drop or a refusal too.
+func (w *Witness) computeDrop(ctx context.Context, way evidence.Way) *shoalv1.TraceResponse {
+	e, o := way.Ends, way.Last
+	if o.Stage > evidence.FirstAnswer || e.From != "" || e.Kind == evidence.FromProxy {
+		return nil
+	}
+	resp, _ := w.cfg.Walk(ctx, &shoalv1.TraceRequest{ // without the computed way, the words of the evidence stand
+		Task: e.ClientTask, Outside: e.Kind == evidence.FromOutside, Protocol: e.Protocol, Src: e.Client.String(),
+		SrcPort: uint32(o.Opening[0].Src.Port()), Dst: e.Asked.Addr().String(), DstPort: uint32(e.Asked.Port()),
+	})
+	stopped := resp.GetEnd() == trace.Dropped || resp.GetEnd() == trace.Refused
+	if !stopped || len(resp.GetSteps()) == 0 {
+		return nil
+	}
+	return resp
+}
+
+// isolates reports whether one of Shoal's own rules in the host has dropped a packet.
+func isolates(computed *shoalv1.TraceResponse, lost evidence.Trail) bool {
+	last := computed.GetSteps()[len(computed.GetSteps())-1]
+	byHostRule := last.GetRule() != "" && last.GetWhere() == "host" && last.GetKind() == ""
+	return byHostRule && computed.GetCause().GetCode() != cause.HostFirewall && lost[len(lost)-1].ByFirewall()
 }
 
 // wire returns some of the ways as the API has them. describe puts a way's last connection into words.

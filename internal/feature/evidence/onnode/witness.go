@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +48,7 @@ type Witness struct {
 	watcher    evidence.Watcher // nil: see blind
 	blind      error
 	tracker    *evidence.Tracker
-	tap        tap
+	capture    capture
 	load       evidence.Load
 	routes     bool                 // as the programs have it
 	tags       map[uint32]time.Time // of traces, with their ends
@@ -58,7 +56,7 @@ type Witness struct {
 	liveUntil  time.Time
 	judged     time.Time
 	pending    bool // the tracker has outcomes that time can change
-	doubt      evidence.Doubt
+	priority   evidence.Priority
 }
 
 var (
@@ -148,74 +146,4 @@ func (w *Witness) awaitNetwork(ctx context.Context) *spec.View {
 		case <-w.wake:
 		}
 	}
-}
-
-// step reads the new sightings, and returns when it is due again. With urgent, it judges them at once.
-func (w *Witness) step(urgent bool) time.Duration {
-	s := w.scene()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.watcher == nil {
-		return idle
-	}
-	now := time.Now() // all sightings before this time are read below
-	w.load = w.watcher.Read(func(x evidence.Sighting) {
-		if !s.Overheard(x) {
-			w.tracker.See(x, w.tap.on)
-			w.pending = true
-		}
-	})
-	if w.load.Lost {
-		w.tracker.Interrupt()
-	}
-	w.tracker.Tapped += w.tap.advance(now, w.load.Busy)
-	if urgent || now.Sub(w.judged) >= judgeEvery {
-		w.pending, w.judged = w.tracker.Judge(s, now), now
-		w.tracker.Expire(now)
-		w.doubt = w.tracker.Doubt(now)
-		if w.load.Suspects {
-			w.doubt = max(w.doubt, evidence.Suspicion)
-		}
-	}
-	if err := w.steer(s, now); err != nil {
-		w.cfg.Log.Warn("can't set up the programs that see packets, so trace and doctor may miss some", "error", err)
-	}
-	if w.outdated(s) {
-		return batch
-	}
-	if w.pending || len(w.tags) > 0 || w.load.Busy {
-		return judgeEvery
-	}
-	if !w.tap.on {
-		return minRest / 2
-	}
-	return idle
-}
-
-// outdated reports whether the programs may lack a namespace or a port.
-func (w *Witness) outdated(s evidence.Scene) bool {
-	return w.covered.Load() != s.View || w.routes != s.Routes
-}
-
-// steer tells the programs what to report.
-func (w *Witness) steer(s evidence.Scene, now time.Time) error {
-	var errs []error
-	if w.outdated(s) && (now.After(w.coverAfter) || len(w.tags) > 0) {
-		start := time.Now()
-		w.covered.Store(s.View)
-		errs = append(errs, w.watcher.Cover(s.Places(), s.Ports(), s.OnLAN()))
-		// A node with many tasks spends at most a hundredth of its time on this.
-		w.routes, w.coverAfter = s.Routes, start.Add(min(100*time.Since(start), time.Second))
-	}
-	if len(w.tags) > 0 {
-		maps.DeleteFunc(w.tags, func(_ uint32, end time.Time) bool { return !now.Before(end) })
-		errs = append(errs, w.watcher.Prefer(slices.Collect(maps.Keys(w.tags)), now.Before(w.liveUntil)))
-	}
-	if on := w.tap.wanted(now, w.load.Busy, len(w.tags) > 0, w.doubt); on != w.tap.on {
-		w.tracker.Interrupt()
-		err := w.watcher.Tap(on)
-		w.tap.turn(now, on && err == nil)
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
 }

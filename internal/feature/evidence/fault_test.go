@@ -49,11 +49,11 @@ func TestFaults(t *testing.T) {
 			toTask(s, 82+n%5).refuse()
 		}, 1},
 		"a busy node sees only the ban": {func(s *stage, _ int) {
-			s.busy = s.Doubt(s.now) != Alarm
+			s.busy = s.CapturePriority(s.now) != HighPriority
 			s.visit(one).ban().visit(other).succeed()
 		}, 0},
 		"a busy node drops all": {func(s *stage, _ int) {
-			s.busy = s.Doubt(s.now) != Alarm
+			s.busy = s.CapturePriority(s.now) != HighPriority
 			s.visit(one).ban()
 		}, 1},
 	} {
@@ -62,7 +62,8 @@ func TestFaults(t *testing.T) {
 			tc.round(s, n)
 			s.wait(time.Second)
 			got, passed := len(s.Faults(s.Scene, s.now)), s.now.Sub(start)
-			if passed < BrokenAfter && got != 0 || passed > BrokenAfter+2*time.Second && got != tc.want {
+			tooEarly := passed < BrokenAfter && got != 0
+			if tooEarly || passed > BrokenAfter+2*time.Second && got != tc.want {
 				t.Errorf("%s: %d faults after %s, want %d from %s on", name, got, passed, tc.want, BrokenAfter)
 				break
 			}
@@ -93,15 +94,15 @@ func TestFloodIsBounded(t *testing.T) {
 	for _, c := range s.Tracker.conns {
 		sightings += c.size
 	}
-	if len(s.ways) > MaxWays || len(s.good) > 9*MaxWays || sightings > MaxSightings {
-		t.Errorf("%d ways, %d successes and %d sightings", len(s.ways), len(s.good), sightings)
+	if len(s.ways) > MaxWays || len(s.successes) > 9*MaxWays || sightings > MaxSightings {
+		t.Errorf("%d ways, %d successes and %d sightings", len(s.ways), len(s.successes), sightings)
 	}
 	if got := s.Faults(s.Scene, s.now); len(got) != 1 || got[0].Ways[0].Ends.Source != "client" {
 		t.Errorf("%d faults, want that of the task", len(got))
 	}
 	s.wait(Remembered + time.Second)
 	s.Expire(s.now)
-	if n := len(s.ways) + len(s.good) + len(s.Tracker.conns); n > 0 {
+	if n := len(s.ways) + len(s.successes) + len(s.Tracker.conns); n > 0 {
 		t.Errorf("%d entries are never forgotten", n)
 	}
 }

@@ -9,28 +9,28 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/evidence"
 )
 
-func TestTapShare(t *testing.T) {
+func TestCaptureShare(t *testing.T) {
 	for name, tc := range map[string]struct {
 		busy, traced bool
-		doubt        evidence.Doubt
+		priority     evidence.Priority
 		least, most  float64
 	}{
 		"quiet":            {least: 0.99, most: 1},
 		"busy":             {busy: true, least: 0.03, most: 0.055},
-		"busy and failing": {busy: true, doubt: evidence.Alarm, least: 0.05, most: 0.065},
+		"busy and failing": {busy: true, priority: evidence.HighPriority, least: 0.05, most: 0.065},
 		"busy and traced":  {busy: true, traced: true, least: 0.99, most: 1},
 	} {
-		var p tap
+		var p capture
 		var ran time.Duration
 		start := time.Unix(1e9, 0)
 		for now := start; now.Sub(start) < time.Hour; now = now.Add(batch) {
-			ran += p.advance(now, tc.busy && p.on)
-			if on := p.wanted(now, tc.busy && p.on, tc.traced, tc.doubt); on != p.on {
+			ran += p.advance(now, tc.busy && p.on())
+			if on := p.wanted(now, tc.busy && p.on(), tc.traced, tc.priority); on != p.on() {
 				p.turn(now, on)
 			}
 		}
 		if got := ran.Hours(); got < tc.least || got > tc.most {
-			t.Errorf("%s: the tap has run for %.3f of the time, want %g to %g", name, got, tc.least, tc.most)
+			t.Errorf("%s: the capture has run for %.3f of the time, want %g to %g", name, got, tc.least, tc.most)
 		}
 	}
 }
@@ -40,31 +40,31 @@ func TestTapShare(t *testing.T) {
 func TestCaptureSchedule(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
-		priority  evidence.Doubt
+		priority  evidence.Priority
 		busyUntil int
 		want      string
 	}{
-		{"a busy node backs off, and then samples", 0, 200,
+		{"a busy node backs off, and then samples", evidence.NoPriority, 200,
 			"+0 -20 +23 -23.5 +29.5 -30 +42 -42.5 +66.5 -67 +115 -117.5 +165.5 -168"},
-		{"a quiet node captures again", 0, 40,
+		{"a quiet node captures again", evidence.NoPriority, 40,
 			"+0 -20 +23 -23.5 +29.5 -30 +42"},
-		{"a low priority has a small budget", evidence.Suspicion, 200,
+		{"a low priority has a small budget", evidence.LowPriority, 200,
 			"+0 -20 +23 -23.5 +29.5 -37.5 +49.5 -50 +74 -75.5 +123.5 -126 +174 -176.5"},
-		{"a high priority has a large one", evidence.Alarm, 200,
+		{"a high priority has a large one", evidence.HighPriority, 200,
 			"+0 -20 +23 -23.5 +29.5 -71.5 +83.5 -84.5 +108.5 -110 +158 -161"},
 	} {
-		var p tap
+		var p capture
 		var got []string
 		for tick := range 400 {
 			second := float64(tick) / 2
 			now := time.Unix(1e9, 0).Add(time.Duration(tick) * time.Second / 2)
-			busy := p.on && second >= 20 && second < float64(tc.busyUntil)
+			busy := p.on() && second >= 20 && second < float64(tc.busyUntil)
 			priority := tc.priority
 			if second < 30 {
-				priority = 0
+				priority = evidence.NoPriority
 			}
 			p.advance(now, busy)
-			if on := p.wanted(now, busy, false, priority); on != p.on {
+			if on := p.wanted(now, busy, false, priority); on != p.on() {
 				p.turn(now, on)
 				got = append(got, fmt.Sprint(map[bool]string{true: "+", false: "-"}[on], second))
 			}

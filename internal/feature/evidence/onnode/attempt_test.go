@@ -1,9 +1,11 @@
 package onnode
 
 import (
+	"slices"
 	"testing"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -31,4 +33,21 @@ func TestAttemptIsChecked(t *testing.T) {
 			t.Errorf("%q: %+v, %v", name, a, err)
 		}
 	}
+}
+
+func TestAttemptNumbersItsConnections(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
+		req := &shoalv1.AttemptRequest{Task: "web1", Protocol: spec.TCP, Dst: "10.0.1.2", DstPort: 80, Tag: 7, Count: 2, WaitMs: 1}
+		resp, err := new(node).start(t).Attempt(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var numbers []uint32
+		for _, r := range resp.GetResults() {
+			numbers = append(numbers, r.GetNumber())
+		}
+		if want := []uint32{0x700, 0x701}; !slices.Equal(numbers, want) {
+			t.Errorf("the numbers are %x, want %x", numbers, want)
+		}
+	})
 }
