@@ -33,6 +33,9 @@ var preparations = map[string][]string{
 // cantRun marks the stacks that need servers or devices which simulated nodes lack. Their deploys don't wait.
 var cantRun = regexp.MustCompile(`type: nfs|backends:`)
 
+// noRestarts matches the warning of --compose for services without the key restart.
+var noRestarts = regexp.MustCompile(`warning: .*: nothing restarts .*`)
+
 // shownStack is a stack file that the manual shows.
 type shownStack struct {
 	source string // the page or file, from the top folder
@@ -41,7 +44,7 @@ type shownStack struct {
 }
 
 // TestStacksOfManual deploys each stack file of the guides and of examples/ to a new cluster, with stand-ins for the
-// images. A deploy must succeed without a warning.
+// images. A deploy must succeed without a warning. With --compose, it may only warn that nothing restarts a service.
 func TestStacksOfManual(t *testing.T) {
 	t.Parallel()
 	blocks, files := stackBlocks(t), exampleStacks(t)
@@ -51,7 +54,11 @@ func TestStacksOfManual(t *testing.T) {
 	for _, s := range slices.Concat(blocks, files) {
 		t.Run(fmt.Sprintf("%s/%d", s.source, s.number), func(t *testing.T) {
 			t.Parallel()
-			s.deploy(t)
+			s.deploy(t, false)
+		})
+		t.Run(fmt.Sprintf("%s/%d/compose", s.source, s.number), func(t *testing.T) {
+			t.Parallel()
+			s.deploy(t, true)
 		})
 	}
 }
@@ -111,7 +118,7 @@ type stackBlob struct {
 	External bool
 }
 
-func (s shownStack) deploy(t *testing.T) {
+func (s shownStack) deploy(t *testing.T, compose bool) {
 	var needs stackNeeds
 	must(t, yaml.Unmarshal([]byte(s.text), &needs))
 	// The probes are so slow that a busy process isn't taken for a dead node.
@@ -148,8 +155,13 @@ func (s shownStack) deploy(t *testing.T) {
 	}
 	must(t, os.WriteFile(filepath.Join(w.Dir, "shop.yml"), []byte(s.text), 0o600))
 
-	r := run(fmt.Sprintf("POSTGRES_PASSWORD=secret shoal stack deploy --detach=%t -c shop.yml shop", cantRun.MatchString(s.text)))
-	if out := r.Stdout + r.Stderr; regexp.MustCompile(`(?i)\b(warning|note):`).MatchString(out) {
+	r := run(fmt.Sprintf("POSTGRES_PASSWORD=secret shoal stack deploy --detach=%t --compose=%t -c shop.yml shop",
+		cantRun.MatchString(s.text), compose))
+	out := r.Stdout + r.Stderr
+	if compose {
+		out = noRestarts.ReplaceAllString(out, "")
+	}
+	if regexp.MustCompile(`(?i)\b(warning|note):`).MatchString(out) {
 		t.Errorf("the deploy warns:\n%s\n%s", out, s.text)
 	}
 	if got := strings.Fields(run("shoal stack services -q shop").Stdout); len(got) != len(needs.Services) {

@@ -61,8 +61,7 @@ func (p *project) rewrite() error {
 	if p.compose {
 		p.restarts()
 		p.bridges()
-		p.dropUnused("secrets")
-		p.dropUnused("configs")
+		p.dropUnused()
 	}
 	return errors.Join(errs...)
 }
@@ -154,15 +153,4 @@ func (p *project) pullPolicy(name string, s map[string]any) error {
 			"pull_policy %s is ignored, because each deploy looks for a newer image: write 'pull_policy: missing'", policy))
 	}
 	return nil
-}
-
-// dropUnused removes the secrets or configs that no service uses. Compose doesn't read their files.
-func (p *project) dropUnused(section string) {
-	used := map[any]bool{}
-	for _, s := range p.services {
-		for _, ref := range items(s[section]) {
-			used[reader.Get(ref, "source")] = true
-		}
-	}
-	maps.DeleteFunc(mapping(p.model[section]), func(name string, _ any) bool { return !used[name] })
 }

@@ -113,6 +113,12 @@ func TestComposeProjects(t *testing.T) {
 			m := r.web.Task.Mounts
 			return fmt.Sprint(m[0].CreateSrc, m[1].CreateSrc, m[2].CreateSrc)
 		}, "true false false", ""},
+		"secrets of routes": {with(with(server(`x-routes: ["a.test:80,secret=a", {route: "b.test:80", basic-auth: b, client-ca: [c]}]`),
+			"compose.yaml", "secrets: {a: {file: p.json}, b: {file: p.json}, c: {file: p.json}, d: {file: missing}}"), "p.json", "{}"),
+			func(r result) any { return len(r.Blobs) }, "3", ""},
+		"secrets of a label": {with(with(server(`deploy: {labels: {net.shoal.routes: "a.test:80,secret=shop_a,basic-auth=users"}}`),
+			"compose.yaml", "secrets: {a: {file: p.json}, b: {file: p.json, name: users}, d: {file: missing}}"), "p.json", "{}"),
+			func(r result) any { return len(r.Blobs) }, "2", ""},
 		"unused secret": {with(server(""), "compose.yaml", "secrets: {s: {file: missing}}"), func(r result) any { return len(r.Blobs) }, "0", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

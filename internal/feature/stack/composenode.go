@@ -24,12 +24,21 @@ import (
 // homeConstraint begins the constraint that keeps a service on the project's node.
 const homeConstraint = "node.hostname=="
 
+// onlyOn returns the constraints that keep a service on a node.
+func onlyOn(node string) []string { return []string{homeConstraint + node} }
+
+// placement is where a plan puts a tied service.
+type placement struct {
+	constraints []string
+	notice      string // tells the user about the constraints
+}
+
 // everywhere are the sources of bind mounts that mean the same on each node.
 var everywhere = []string{"/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo", "/lib/modules", "/dev/urandom", "/dev/null"}
 
 // tie returns what ties a service to one machine, or "". It also returns "" if the file chooses the service's nodes.
 func (f *File) tie(s types.ServiceConfig) string {
-	if d := s.Deploy; d != nil && (len(d.Placement.Constraints) > 0 || (spec.ServiceSpec{Mode: d.Mode}).Global()) {
+	if len(constraintsOf(s)) > 0 || isGlobal(s) {
 		return ""
 	}
 	for _, m := range s.Volumes {
@@ -40,7 +49,7 @@ func (f *File) tie(s types.ServiceConfig) string {
 		case m.Type != spec.MountVolume || m.Source == "":
 		case spec.VolumeBind(options):
 			return "the directory of volume " + m.Source
-		case len(options) == 0 && spec.VolumePlugin(f.Project.Volumes[m.Source].Driver) == "" && f.sharers(m.Source) > 1:
+		case isPlainVolume(f.Project.Volumes[m.Source]) && f.sharers(m.Source) > 1:
 			return "the shared volume " + m.Source
 		}
 	}
@@ -53,6 +62,22 @@ func (f *File) tie(s types.ServiceConfig) string {
 		}
 	}
 	return ""
+}
+
+func constraintsOf(s types.ServiceConfig) []string {
+	if s.Deploy == nil {
+		return nil
+	}
+	return s.Deploy.Placement.Constraints
+}
+
+func isGlobal(s types.ServiceConfig) bool {
+	return s.Deploy != nil && spec.ServiceSpec{Mode: s.Deploy.Mode}.Global()
+}
+
+// isPlainVolume reports whether a volume is a directory that its node creates.
+func isPlainVolume(v types.VolumeConfig) bool {
+	return len(v.DriverOpts) == 0 && spec.VolumePlugin(v.Driver) == ""
 }
 
 // sharers returns how many replicas mount a volume. A name with a template stands for a volume of each replica.
@@ -71,37 +96,73 @@ func (f *File) sharers(volume string) (n int) {
 	return n
 }
 
-// findHomes chooses a node for each tied service of a Compose project. A service that exists stays where its data are.
-// A new one joins these services, or else goes to the agent's node.
+// findHomes places each tied service of a Compose project. A service that exists stays where its data are. A new one
+// joins its anchor, or else the services that exist, or else goes to the agent's node.
 func (p *Plan) findHomes(ctx context.Context, now cluster) error {
 	if p.objects.file == nil || !p.objects.file.compose {
 		return nil
 	}
-	names := map[string]string{}
-	for _, n := range now.nodes {
-		names[n.GetId()] = n.GetName()
-	}
-	p.homes = map[string]string{}
+	p.homes = map[string]placement{}
 	first := ""
+	var unplaced []Service
 	for _, v := range p.objects.Services {
 		if v.tie == "" {
 			continue
 		}
-		node, err := p.nodeOf(ctx, now.services[v.Spec.Name], names)
+		node, err := p.nodeOf(ctx, now.services[v.Spec.Name], now)
 		if err != nil {
 			return err
 		}
-		p.homes[v.Spec.Name], first = node, cmp.Or(first, node)
-	}
-	for _, name := range slices.Sorted(maps.Keys(now.services)) { // a renamed service finds the files of its predecessor
-		if s := now.services[name].GetSpec(); s.GetLabels()[LabelStack] == p.objects.Stack && len(writtenBy(s.GetTask())) > 0 {
-			first = cmp.Or(first, homeIn(s.GetConstraints()))
+		switch joins, err := p.joinsAnchor(ctx, v, node, now); {
+		case err != nil:
+			return err
+		case joins:
+			notice := fmt.Sprintf("it has the constraints of service %s, because they share data", v.anchor.key)
+			p.homes[v.Spec.Name] = placement{v.anchor.constraints, notice}
+		case node == "":
+			unplaced = append(unplaced, v)
+		default:
+			p.homes[v.Spec.Name], first = v.placedOn(node), cmp.Or(first, node)
 		}
 	}
-	for name, node := range p.homes {
-		p.homes[name] = cmp.Or(node, first, names[p.node])
+	if len(unplaced) == 0 {
+		return nil
 	}
-	return nil
+	former, err := p.formerHome(ctx, now)
+	for _, v := range unplaced {
+		p.homes[v.Spec.Name] = v.placedOn(cmp.Or(first, former, now.nodeName(p.node)))
+	}
+	return err
+}
+
+// placedOn returns the placement of a tied service on a node.
+func (v Service) placedOn(node string) placement {
+	return placement{onlyOn(node), fmt.Sprintf("it runs only on %s, because of %s: to choose a node, write %s", node, v.tie, chooseNode)}
+}
+
+// chooseNode is the key with which a file chooses a service's node.
+const chooseNode = "'deploy: {placement: {constraints: [node.hostname == NODE]}}'"
+
+// formerHome returns the home of a service of the stack that writes data, or "". A renamed service finds the files of its
+// predecessor there.
+func (p *Plan) formerHome(ctx context.Context, now cluster) (string, error) {
+	for _, name := range slices.Sorted(maps.Keys(now.services)) {
+		s := now.services[name].GetSpec()
+		if s.GetLabels()[LabelStack] == p.objects.Stack && len(writtenBy(s.GetTask())) > 0 && homeIn(s.GetConstraints()) != "" {
+			return p.nodeOf(ctx, now.services[name], now)
+		}
+	}
+	return "", nil
+}
+
+// nodeName returns the name of the node with an ID, or "".
+func (c cluster) nodeName(id string) string {
+	for name, n := range c.nodes {
+		if n.GetId() == id {
+			return name
+		}
+	}
+	return ""
 }
 
 // homeIn returns the node that some constraints make a service's home, or "".
@@ -114,24 +175,29 @@ func homeIn(constraints []string) string {
 	return ""
 }
 
-// nodeOf returns the name of the node that a service is constrained to, or else of its newest task's node. It returns ""
-// for a service that doesn't exist or has never run. names has the names of the nodes by their IDs.
-func (p *Plan) nodeOf(ctx context.Context, is *shoalv1.Service, names map[string]string) (node string, _ error) {
+// nodeOf returns the name of a service's node, or "" for a service that doesn't exist or has never run. A running task
+// counts before the constraint, whose name is outdated if the node was renamed.
+func (p *Plan) nodeOf(ctx context.Context, is *shoalv1.Service, now cluster) (string, error) {
 	if is == nil {
 		return "", nil
 	}
-	if node = homeIn(is.GetSpec().GetConstraints()); node != "" {
-		return node, nil
-	}
 	tasks, err := p.c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: is.Id, All: true})
 	slices.SortFunc(tasks, func(a, b *shoalv1.Task) int { return cmp.Compare(b.CreatedMs, a.CreatedMs) })
+	running, newest := "", ""
 	for _, t := range tasks {
 		// A task that has failed to start, as for a missing directory, has no data on its node.
 		if causeof.Task(t).Code != cause.CantStart {
-			node = cmp.Or(node, names[t.Node])
+			newest = cmp.Or(newest, now.nodeName(t.Node))
+		}
+		if t.GetStatus().GetState() == spec.TaskRunning.String() {
+			running = cmp.Or(running, now.nodeName(t.Node))
 		}
 	}
-	return node, err
+	named := homeIn(is.GetSpec().GetConstraints())
+	if now.nodes[named] != nil {
+		return cmp.Or(running, named), err
+	}
+	return cmp.Or(running, newest, named), err
 }
 
 // keepHome constrains a tied service to the project's node. In a cluster of several nodes, it returns a warning for a
@@ -141,17 +207,16 @@ func (p *Plan) keepHome(v Service, posted *swarm.ServiceSpec, now cluster) []str
 	if f == nil || v.tie == "" {
 		return nil
 	}
-	const choose = "'deploy: {placement: {constraints: [node.hostname == %s]}}'"
 	text := ""
-	if home := p.homes[v.Spec.Name]; home != "" {
-		posted.TaskTemplate.Placement.Constraints = []string{homeConstraint + home}
-		if !slices.Contains(is.GetSpec().GetConstraints(), homeConstraint+home) {
-			text = fmt.Sprintf("it runs only on %s, because of %s: to choose a node, write "+choose, home, v.tie, "NODE")
+	if home, ok := p.homes[v.Spec.Name]; ok {
+		posted.TaskTemplate.Placement.Constraints = slices.Clone(home.constraints)
+		if !includes(is.GetSpec().GetConstraints(), home.constraints) {
+			text = home.notice
 		}
 	} else if is == nil {
 		for _, m := range posted.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == spec.MountBind && strings.HasPrefix(m.Source+"/", f.Project.WorkingDir+"/") {
-				text = fmt.Sprintf("it may run on any node, and needs %s there: write "+choose+", or add --compose", m.Source, "NODE")
+				text = fmt.Sprintf("it may run on any node, and needs %s there: write %s, or add --compose", m.Source, chooseNode)
 			}
 		}
 	}
@@ -159,6 +224,11 @@ func (p *Plan) keepHome(v Service, posted *swarm.ServiceSpec, now cluster) []str
 		return nil
 	}
 	return []string{v.located(errors.New(text)).Error()}
+}
+
+// includes reports whether a list has all of some items.
+func includes(list, items []string) bool {
+	return !slices.ContainsFunc(items, func(item string) bool { return !slices.Contains(list, item) })
 }
 
 // composeMark follows readingMark in the posted spec of a service that was read with [Options.Compose].

@@ -290,6 +290,10 @@ func TestExamples(t *testing.T) {
 			if f, err := Load(t.Context(), o); err == nil && len(f.Notes)+len(f.Warnings) > 0 {
 				t.Errorf("%s: %v %v", page, f.Notes, f.Warnings)
 			}
+			o.Compose = true
+			if _, err := asked(t, o); err != nil {
+				t.Errorf("%s with --compose: %v", page, err)
+			}
 		}
 	}
 	if found < 2 {

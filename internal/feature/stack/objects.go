@@ -85,6 +85,7 @@ type Service struct {
 	pull      string               // the policy of an ImageResolveRequest
 	platform  string               // as the file names it
 	tie       string               // see File.tie
+	anchor    *anchor              // of a tied service of a Compose project; may be nil
 	former    *shoalv1.ServiceSpec // in a rollback: the spec to restore; Spec has only the name then
 
 	namesPause bool // the file says whether its schedule is paused

@@ -79,7 +79,7 @@ type Plan struct {
 	first    []string // pruned services that are removed before anything is created
 
 	disks *disks
-	homes map[string]string // the nodes of a Compose project's services: see composenode.go
+	homes map[string]placement // of a Compose project's services: see composenode.go
 }
 
 // object identifies the object of a Change.

@@ -126,8 +126,8 @@ func (m *localMount) suits(kind string) bool {
 // fitLocalMount gives a service a mount, or a config in its place.
 func (p *Plan) fitLocalMount(ctx context.Context, v *Service, m *localMount, is *shoalv1.Service) error {
 	constraints := v.Spec.TaskTemplate.Placement.Constraints
-	if home := p.homes[v.Spec.Name]; home != "" {
-		constraints = []string{homeConstraint + home}
+	if home, ok := p.homes[v.Spec.Name]; ok {
+		constraints = home.constraints
 	}
 	nodes := p.disks.survey(ctx, constraints, m.Source, m.suits)
 	everywhere := len(nodes.lack) == 0 && !nodes.partial

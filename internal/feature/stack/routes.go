@@ -33,24 +33,12 @@ func setRoutes(in ownSource, out *spec.ServiceSpec) (err error) {
 			return wrong("deploy.labels", "%w", err)
 		}
 	}
-	var items []any
-	switch v := in.Extensions[routesKey].(type) {
-	case nil:
-	case []any:
-		items = v
-	default:
-		items = []any{v}
-	}
-	for _, item := range items {
+	for _, item := range routeItems(in.Extensions[routesKey]) {
 		text, err := routeText(item)
 		if err != nil {
 			return wrong(routesKey, "%w", err)
 		}
-		parse := spec.ParseRoute
-		if keys, _ := item.(map[string]any); keys["port"] == imagePort {
-			parse = spec.ParseRouteName
-		}
-		r, err := parse(text)
+		r, err := parseRouteItem(item, text)
 		if err == nil {
 			err = in.scopeSecrets(&r)
 		}
@@ -60,6 +48,22 @@ func setRoutes(in ownSource, out *spec.ServiceSpec) (err error) {
 		out.Routes = append(out.Routes, r)
 	}
 	return nil
+}
+
+// routeItems returns the items of a value of routesKey, which is a list or a single item.
+func routeItems(v any) []any {
+	if list, isList := v.([]any); isList || v == nil {
+		return list
+	}
+	return []any{v}
+}
+
+// parseRouteItem returns the route of an item of routesKey. text is the result of routeText.
+func parseRouteItem(item any, text string) (spec.Route, error) {
+	if mapping(item)["port"] == imagePort {
+		return spec.ParseRouteName(text)
+	}
+	return spec.ParseRoute(text)
 }
 
 // routeText returns an item of routesKey in the form of --route. A map has the key route, and a key for each option.

@@ -98,6 +98,9 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	out.platform, out.pull, out.onlyBuilt = s.Platform, resolvePolicy(s), s.PullPolicy == types.PullPolicyBuild
 	out.namesPause = namesPause(d)
 	out.Place, out.tie = f.sources.Place("services", s.Name), f.tie(s)
+	if f.compose && out.tie != "" {
+		out.anchor = f.anchorOf(s)
+	}
 	return out, nil
 }
 
