@@ -169,7 +169,7 @@ func ParseRouteName(text string) (Route, error) {
 var finalPort = regexp.MustCompile(`(?s)^(.*):([-+]?[0-9]*)$`)
 
 func parseRoute(text string) (r Route, err error) {
-	rest, options, hasOptions := strings.Cut(strings.TrimSpace(strings.TrimPrefix(text, "\ufeff")), ",")
+	rest, options, hasOptions := strings.Cut(strings.TrimSpace(text), ",")
 	if scheme, after, ok := strings.Cut(rest, "://"); ok {
 		if r.HTTP, rest = strings.EqualFold(scheme, "http"), after; !r.HTTP && !strings.EqualFold(scheme, "https") {
 			return r, fmt.Errorf("scheme %q is not supported: use http://, or none for HTTPS", scheme)

@@ -8,7 +8,7 @@ import (
 func TestParseRoute(t *testing.T) {
 	for text, want := range map[string]string{
 		"shop.example.com:8000":                    "shop.example.com:8000",
-		"\ufeffHTTPS://Shop.Example.COM.:80\r\n":   "shop.example.com:80",
+		" HTTPS://Shop.Example.COM.:80\r\n":        "shop.example.com:80",
 		"HTTP://localhost/:1":                      "http://localhost:1",
 		"a.test/API/v1/:65535":                     "a.test/API/v1:65535",
 		"a.test/v1/job:run:80":                     "a.test/v1/job:run:80",

@@ -1,20 +1,42 @@
 package textfile
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
-// TestDecodeJoinedFiles: each file that cat has joined may bring its own byte order mark.
-func TestDecodeJoinedFiles(t *testing.T) {
-	for text, want := range map[string]string{
-		"\ufeffa=1\n\ufeffb=2\n":           "a=1\nb=2\n",
-		"a=1\r\n\ufeff# note\r\n":          "a=1\r\n# note\r\n",
-		"a=1\r\ufeffb=2\r":                 "a=1\rb=2\r",
-		"\ufeff\ufeffa=1\n\ufeff\ufeffb=2": "a=1\nb=2", // empty files in between
-		"\xff\xfea\x00\n\x00\xff\xfeb\x00": "a\nb",
-		"a=\ufeff1\nb: |\n  \ufeffa,b,c\n": "a=\ufeff1\nb: |\n  \ufeffa,b,c\n", // part of a value
+func TestDecode(t *testing.T) {
+	for file, want := range map[string]string{
+		"":                            "",
+		"a":                           "a",
+		"\ufeff":                      "",
+		"\ufeffa=ü\r\n":               "a=ü\r\n",
+		"\xff\xfea\x00\xfc\x00\n\x00": "aü\n",
+		"\xfe\xff\x00a\x00\xfc\x00\n": "aü\n",
+		"\xff\xfea\x00b":              "a\ufffd",
+		"a=\ufeff1\xe9":               "a=\ufeff1\xe9",
 	} {
-		got, err := Decode("file", []byte(text))
-		if got != want || err != nil {
-			t.Errorf("Decode(%q) = %q, %v, want %q", text, got, err, want)
+		if got := Decode([]byte(file)); got != want {
+			t.Errorf("Decode(%q) = %q, want %q", file, got, want)
+		}
+	}
+}
+
+func TestCheckEntries(t *testing.T) {
+	for text, want := range map[string]string{
+		"A=1\r\nB=\ufeff\t2\r": "",
+		"A=1\nB=caf\xe9\n":     "env:2: the line is not UTF-8",
+		"A\x00=\x001\x00":      "env:1: the line is not UTF-8",
+		"# note\rA=1\r":        "env:1: the line has a carriage return",
+		"A=1\r\r\n":            "env:1: the line has a carriage return",
+		"A=1\n\ufeffB=2\n":     "env:2: the line begins with a byte order mark",
+	} {
+		got := ""
+		if err := CheckEntries("env", text); err != nil {
+			got = err.Error()
+		}
+		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package hostrules
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/shoalnet/shoal/internal/base/shellcmd"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
@@ -83,10 +83,11 @@ func scan(path string) (f file) {
 		return f
 	}
 	defer in.Close()
-	lines, ours := bufio.NewScanner(io.LimitReader(in, maxBytes)), false
-	lines.Buffer(nil, maxBytes)
-	for n := 1; lines.Scan(); n++ {
-		line, _, _ := strings.Cut(strings.TrimPrefix(lines.Text(), "\ufeff"), "#")
+	text, _ := io.ReadAll(io.LimitReader(in, maxBytes))
+	n, ours := 0, false
+	for line := range strings.Lines(textfile.Decode(text)) {
+		n++
+		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)
 		if m := includeLine.FindStringSubmatch(line); m != nil {
 			f.includes = append(f.includes, m[1])

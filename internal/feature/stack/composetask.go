@@ -59,8 +59,7 @@ func (f *File) withProfile(option string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	profile, err := textfile.Decode(file, b)
-	return "seccomp=" + strings.TrimSpace(profile), err
+	return "seccomp=" + strings.TrimSpace(textfile.Decode(b)), nil
 }
 
 // set gives a spec the settings.

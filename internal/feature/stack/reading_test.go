@@ -164,8 +164,6 @@ func TestReading(t *testing.T) {
 		"lone dollar":               {files{"shop.yml": web("command: '5$ ${A:-b}'")}, command, `["5$" "b"]`, ""},
 		"nested default":            {files{"shop.yml": web("command: '${A:-${B}}'"), ".env": "B=b"}, command, `["b"]`, ""},
 		"nested default of Compose": {files{"shop.yml": compose + web("command: '${A:-${B:-b}}'")}, command, `["b"]`, ""},
-		"env_file of old Macs": {files{"shop.yml": web("env_file: e"), "e": "# note\rA=1\rB=2\r"}, env, "[A=1 B=2]",
-			"the lines end with carriage returns"},
 		"optional env_file": {files{"shop.yml": web("env_file: [{path: no, required: false}, e]"), "e": "A=1"}, env,
 			"[A=1]", ""},
 

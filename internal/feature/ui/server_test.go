@@ -93,7 +93,7 @@ func TestSignIn(t *testing.T) {
 	if full == read || strings.Contains(full, f.secret) {
 		t.Fatalf("tokens %s and %s", full, read)
 	}
-	for _, token := range []string{full, strings.ToUpper(full), `\ufeff` + full + `\r\n`} {
+	for _, token := range []string{full, strings.ToUpper(full), ` ` + full + `\r\n`} {
 		b.want(200, `"scope":"full"`, "POST", "/api/session", `{"token":"`+token+`"}`)
 	}
 	b.want(200, `"scope":"read-only"`, "POST", "/api/session", `{"token":"`+read+`"}`)

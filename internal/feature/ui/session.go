@@ -83,7 +83,7 @@ var (
 
 // enter signs somebody in, and returns what the cookie is to say.
 func (s *sessions) enter(ctx context.Context, token, code string) (string, *session, error) {
-	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
+	token = strings.TrimSpace(token)
 	ses := &session{key: secret(), ends: time.Now().Add(sessionLife), checked: time.Now()}
 	if code != "" {
 		s.mu.Lock()

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // checkInterval is how long resolv.conf is taken to be as it was.
@@ -65,8 +67,7 @@ type resolvConf struct {
 func parseResolvConf(b []byte) resolvConf {
 	var out resolvConf
 	seen := map[netip.Addr]bool{}
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(b), "\ufeff"))
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(textfile.Decode(b)) {
 		if i := strings.IndexAny(line, "#;"); i >= 0 {
 			line = line[:i]
 		}

@@ -197,7 +197,6 @@ func TestParseResolvConf(t *testing.T) {
 		"nameserver\nnameserver x\n": "[127.0.0.1:53] []",
 		"nameserver 192.0.2.1":       "[192.0.2.1:53] []",
 		"\ufeffnameserver 192.0.2.1\r\n\r\nnameserver\t2001:db8::1\r\nsearch a b\r\n":                                         "[192.0.2.1:53 [2001:db8::1]:53] [a b]",
-		"nameserver 192.0.2.1\rnameserver 192.0.2.2\r":                                                                        "[192.0.2.1:53 192.0.2.2:53] []",
 		"# x\n;nameserver 192.0.2.3\n  NameServer 192.0.2.1 # the first\nnameserver 192.0.2.1\nnameserver ::ffff:192.0.2.1\n": "[192.0.2.1:53] []",
 		"nameserver fe80::1%eth0\n":                             "[[fe80::1%eth0]:53] []",
 		"domain a\nsearch b c ; not d\noptions ndots:2 rotate":  "[127.0.0.1:53] [b c]",

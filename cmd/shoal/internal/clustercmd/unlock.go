@@ -11,6 +11,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 func unlockCmd(c *cli.Env) *cobra.Command {
@@ -32,7 +33,7 @@ as a manager.`,
 			if err != nil {
 				return fmt.Errorf("read the unlock key: %w", err)
 			}
-			_, err = c.Local().Unlock(cmd.Context(), &shoalv1.UnlockRequest{Key: string(key)})
+			_, err = c.Local().Unlock(cmd.Context(), &shoalv1.UnlockRequest{Key: textfile.Decode(key)})
 			return err
 		}}
 }

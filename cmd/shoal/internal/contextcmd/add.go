@@ -65,12 +65,10 @@ there. The first context becomes the current one, unless this machine has an age
 func accept(ctx context.Context, c *cli.Env, saved *contexts.Context, text string) error {
 	if text == "-" {
 		b, err := io.ReadAll(io.LimitReader(c.In, maxInvitation))
-		if err == nil {
-			text, err = textfile.Decode("standard input", b)
-		}
 		if err != nil {
 			return fmt.Errorf("read the invitation: %w", err)
 		}
+		text = textfile.Decode(b)
 	}
 	if contexts.IsCredential(text) {
 		return addCredential(ctx, c, saved, text)

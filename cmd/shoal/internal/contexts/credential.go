@@ -49,7 +49,7 @@ func IsCredential(text string) bool {
 
 // ParseCredential reads a credential, also one that was wrapped or is in quotes.
 func ParseCredential(text string) (*Context, error) {
-	text = strings.Trim(strings.Join(strings.Fields(text), ""), "\ufeff\"'")
+	text = strings.Trim(strings.Join(strings.Fields(text), ""), `"'`)
 	c := &Context{Name: CredentialName}
 	body, ok := strings.CutPrefix(text, credentialPrefix)
 	packed, err := base64.RawURLEncoding.DecodeString(body)
@@ -94,14 +94,10 @@ func Open(ref string) (*Context, error) {
 	}
 	defer func() { _ = f.Close() }()
 	b, err := io.ReadAll(io.LimitReader(f, maxCredential))
-	text := ""
-	if err == nil {
-		text, err = textfile.Decode(ref, b)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the credential: %w", err)
 	}
-	c, err := ParseCredential(text)
+	c, err := ParseCredential(textfile.Decode(b))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ref, err)
 	}

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // Default is the name of the context that stands for this machine's own agent.
@@ -163,7 +165,7 @@ func Current() string {
 		return Default
 	}
 	b, _ := os.ReadFile(filepath.Join(dir, "current-context"))
-	if name := strings.TrimSpace(strings.TrimPrefix(string(b), "\ufeff")); name != "" {
+	if name := strings.TrimSpace(textfile.Decode(b)); name != "" {
 		return name
 	}
 	return Default

@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 func loginCmd(c *cli.Env) *cobra.Command {
@@ -50,7 +51,7 @@ Login doesn't contact the registry. A wrong password is reported when an image i
 				if err != nil {
 					return err
 				}
-				password = strings.TrimRight(string(b), "\r\n")
+				password = strings.TrimRight(textfile.Decode(b), "\r\n")
 			}
 			if user == "" {
 				if !isTerm {

@@ -9,22 +9,14 @@ import (
 	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
-// ReadText returns the text of a file that a person wrote, which is UTF-8, or UTF-16 with a
-// byte order mark. Other encodings are refused, as in Docker, because they would be misread.
+// ReadText returns the text of a file that a person wrote.
 func ReadText(file string) (string, error) {
 	b, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	return textfile.Decode(file, b)
+	return textfile.Decode(b), err
 }
 
-// textLines yields the lines of a text by number, with any of the line ends that editors
-// write: LF, CR LF, or CR alone.
+// textLines yields the lines of a text by number, without their ends.
 func textLines(text string, yield func(n int, line string) error) error {
-	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(strings.TrimRight(text, "\r"), "\r", "\n")
-	}
 	n := 0
 	for l := range strings.Lines(text) {
 		n++
@@ -43,6 +35,9 @@ func FileLines(flag string, files []string) ([]string, error) {
 		text, err := ReadText(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", flag, err)
+		}
+		if err := textfile.CheckEntries(file, text); err != nil {
+			return nil, fmt.Errorf("%s %w", flag, err)
 		}
 		err = textLines(text, func(n int, l string) error {
 			if l = strings.TrimLeftFunc(l, unicode.IsSpace); l == "" || l[0] == '#' {

@@ -30,7 +30,7 @@ func TestEnvFile(t *testing.T) {
 		return FileLines("--env-file", []string{file})
 	}
 	for how, saved := range map[string]string{
-		"as it is": text, "with a BOM": "\uFEFF" + text, "with CR LF": strings.ReplaceAll(text, "\n", "\r\n"), "with CR": strings.ReplaceAll(text, "\n", "\r"),
+		"as it is": text, "with a BOM": "\uFEFF" + text, "with CR LF": strings.ReplaceAll(text, "\n", "\r\n"),
 		"without a last line end": strings.TrimSuffix(text, "\n"), "in UTF-16": utf16Of(strings.ReplaceAll(text, "\n", "\r\n"), binary.LittleEndian), "in UTF-16, big-endian": utf16Of(text, binary.BigEndian),
 	} {
 		if got, err := read(saved); err != nil || !slices.Equal(got, want) {
@@ -39,7 +39,8 @@ func TestEnvFile(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"A=1\nKEY = value\n": ":2: the key has a space", "export A=1": ":1: the key", "\n\n=x": ":3: the line has no key", "two words": ":1: the key",
-		"A=1\nB\x00=\x002\x00": "line 2 holds a NUL byte: save the file as UTF-8", "K\u00a0=v": ":1: the key", "A=1\nB=caf\xe9\nC=\xe9": "line 2 is not UTF-8 text",
+		"A=1\nB\x00=\x002\x00": ":2: the line is not UTF-8", "K\u00a0=v": ":1: the key", "A=1\nB=caf\xe9\nC=\xe9": ":2: the line is not UTF-8",
+		"# note\rA=1\r": ":1: the line has a carriage return", "A=1\n\ufeffB=2": ":2: the line begins with a byte order mark",
 	} {
 		if got, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %q, %v; want %q", text, got, err, want)

@@ -136,13 +136,16 @@ func readText(path string) (string, error) {
 	if len(data) > maxShared {
 		return "", fmt.Errorf("%s has more than %d MiB, which is the limit", path, maxShared>>20)
 	}
-	return textfile.Decode(path, data)
+	return textfile.Decode(data), nil
 }
 
 // variables returns the shell's variables, and those of a file .env that it lacks.
 func variables(dotEnv string) (*traefik.Variables, error) {
 	text, err := readText(dotEnv)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if err := textfile.CheckEntries(dotEnv, text); err != nil {
 		return nil, err
 	}
 	values, err := dotenv.ParseWithLookup(strings.NewReader(text), os.LookupEnv)

@@ -34,15 +34,15 @@ func Split(data []byte) spec.Certificate {
 	return c
 }
 
+// endLine matches the end of a block.
+var endLine = regexp.MustCompile(`-----END [^\n-]+-----`)
+
 // split also returns an error if a block can't be read.
 func split(data []byte) (c spec.Certificate, _ error) {
-	if text, err := textfile.Decode("", data); err == nil {
-		data = []byte(text)
-	}
-	data = indentation.ReplaceAll(data, nil)
-	// Files that were joined with cat may have a BOM in the middle, or lack the line end between them.
-	data = bytes.ReplaceAll(data, []byte("\ufeff"), nil)
+	data = indentation.ReplaceAll([]byte(textfile.Decode(data)), nil)
+	// Files that were joined with cat may have other bytes than a line end between their blocks.
 	data = bytes.ReplaceAll(data, []byte("-----BEGIN "), []byte("\n-----BEGIN "))
+	data = endLine.ReplaceAll(data, []byte("$0\n"))
 	damaged := max(bytes.Count(data, []byte(begin)), bytes.Count(data, []byte(end)))
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		switch damaged--; {

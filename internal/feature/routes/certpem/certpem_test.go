@@ -23,6 +23,7 @@ func TestCheck(t *testing.T) {
 		{"key first", key + chain, "a.shop.org", ""},
 		{"from Windows", strings.ReplaceAll("\ufeff"+chain+"\ufeff"+key, "\n", "\r\n"), "*.shop.org", ""},
 		{"indented", "  " + strings.ReplaceAll(chain+key, "\n", "\n  "), "shop.org", ""},
+		{"joined without a line end", "\ufeff" + strings.TrimSpace(chain) + "\ufeff" + key, "shop.org", ""},
 		{"UTF-16", "\xff\xfe" + strings.Join(strings.Split(chain+key, ""), "\x00") + "\x00", "shop.org", ""},
 		{"no line end", strings.TrimSpace(chain) + key, "shop.org", ""},
 		{"with text", "Bag Attributes\n" + chain + "subject=x\n" + key, "shop.org", ""},

@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 	hashes "github.com/tg123/go-htpasswd"
@@ -33,17 +35,16 @@ type Users struct {
 }
 
 // Parse reads lines of NAME:HASH.
-func Parse(data []byte) (*Users, error) {
-	text, err := textfile.Decode("", data)
-	if err != nil {
-		return nil, err
-	}
+func Parse(data []byte) (_ *Users, err error) {
 	u := &Users{byName: map[string]hashes.EncodedPasswd{}}
-	for i, line := range strings.Split(text, "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+	for i, line := range strings.Split(textfile.Decode(data), "\n") {
+		if line = strings.TrimFunc(line, invisible); line == "" || line[0] == '#' {
 			continue
 		}
 		name, rest, _ := strings.Cut(line, ":")
+		if !utf8.ValidString(name) {
+			return nil, fmt.Errorf("line %d: the name is not UTF-8 text: save the file as UTF-8", i+1)
+		}
 		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
 		if u.some, err = parseHash(hash); err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
@@ -56,6 +57,9 @@ func Parse(data []byte) (*Users, error) {
 	u.known, err = lru.New[[sha256.Size]byte, struct{}](remembered)
 	return u, err
 }
+
+// invisible reports whether an editor shows nothing for a character.
+func invisible(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }
 
 var (
 	bcryptForm = regexp.MustCompile(`^\$2[abxy]\$(\d\d)\$[./A-Za-z0-9]{53}$`)

@@ -60,3 +60,16 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestJoinedAndMisencodedFiles(t *testing.T) {
+	hash := made["5"]
+	users, err := Parse([]byte("\ufeffann:" + hash + "\r\n\ufeffbob:" + hash + "\r\n"))
+	if err != nil || !users.Match(t.Context(), "bob", password) {
+		t.Errorf("the user of the second file can't log in: %v", err)
+	}
+	for _, file := range []string{"ren\xe9:" + hash, "ann:" + hash + "\rbob:" + hash} {
+		if _, err := Parse([]byte(file)); err == nil {
+			t.Errorf("%q is accepted", file)
+		}
+	}
+}

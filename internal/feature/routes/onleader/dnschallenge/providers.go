@@ -31,10 +31,10 @@ var (
 )
 
 func newUpdater(server string, keyFile []byte) (provider, error) {
-	text, err := textfile.Decode("", keyFile)
+	text := textfile.Decode(keyFile)
 	name, algorithm, secret := keyName.FindStringSubmatch(text), keyAlgorithm.FindStringSubmatch(text),
 		keySecret.FindStringSubmatch(text)
-	if err != nil || name == nil || algorithm == nil || secret == nil {
+	if name == nil || algorithm == nil || secret == nil {
 		return nil, errors.New("it has no TSIG key: use the output of 'tsig-keygen NAME'")
 	}
 	u := updater{server, dns.CanonicalName(name[1]), dns.CanonicalName(algorithm[1]), secret[1]}
@@ -71,10 +71,12 @@ func (u updater) send(ctx context.Context, r record, change func(*dns.Msg, []dns
 // cloudflareAPI changes the records of zones at Cloudflare.
 type cloudflareAPI struct{ *cloudflare.Provider }
 
+// apiToken matches one word of printable ASCII.
+var apiToken = regexp.MustCompile(`^[!-~]+$`)
+
 func newCloudflare(secret []byte) (provider, error) {
-	text, err := textfile.Decode("", secret)
-	if words := strings.Fields(text); err == nil && len(words) == 1 {
-		return cloudflareAPI{&cloudflare.Provider{APIToken: words[0]}}, nil
+	if token := strings.TrimSpace(textfile.Decode(secret)); apiToken.MatchString(token) {
+		return cloudflareAPI{&cloudflare.Provider{APIToken: token}}, nil
 	}
 	return nil, errors.New("it must have only an API token, with the permissions Zone:Read and DNS:Edit")
 }

@@ -48,9 +48,9 @@ func (k *Keeper) secret(name string) (data []byte) {
 
 // macKey returns the key of an external account binding in the encoding of ACME. CAs show it in several.
 func macKey(secret []byte) (string, error) {
-	text, err := textfile.Decode("", secret)
+	text := textfile.Decode(secret)
 	text = strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(strings.TrimSpace(text), "="))
-	if err != nil || text == "" || strings.ContainsAny(text, "@.") || unsafeInName.MatchString(text) {
+	if text == "" || strings.ContainsAny(text, "@.") || unsafeInName.MatchString(text) {
 		return "", errors.New("it must have only the MAC key, in base64")
 	}
 	return text, nil

@@ -107,11 +107,6 @@ func (r *reader) readEnvFile(l *layer, path string, raw bool, env map[string]any
 	if err != nil {
 		return err
 	}
-	text, converted := withLineFeeds(text)
-	if converted {
-		r.warn("%s: the lines end with carriage returns, which 'docker stack' reads as one line: "+
-			"save the file with line feeds", path)
-	}
 	var failed error
 	lines, err := kvfile.ParseFromReader(strings.NewReader(text), func(name string) (string, bool) {
 		value, ok, err := r.passOn(l, name, path)

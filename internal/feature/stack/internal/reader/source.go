@@ -33,12 +33,7 @@ type source struct {
 
 // parseSource parses a file, without expanding its aliases.
 func parseSource(name string, b []byte) (*source, error) {
-	text, err := textfile.Decode(name, b)
-	if err != nil {
-		return nil, err
-	}
-	text, _ = withLineFeeds(text)
-	s := &source{name: name, text: []byte(text), mappings: map[*yaml.Node]*mapping{}}
+	s := &source{name: name, text: []byte(textfile.Decode(b)), mappings: map[*yaml.Node]*mapping{}}
 	for dec := yaml.NewDecoder(bytes.NewReader(s.text)); s.rest == nil; {
 		var doc yaml.Node
 		err := dec.Decode(&doc)
@@ -65,15 +60,6 @@ func parseSource(name string, b []byte) (*source, error) {
 	return s, nil
 }
 
-// withLineFeeds converts a text whose lines end with carriage returns, and reports whether it did.
-func withLineFeeds(text string) (string, bool) {
-	inner := strings.TrimRight(text, "\r\n")
-	if strings.Contains(inner, "\n") || !strings.Contains(inner, "\r") {
-		return text, false
-	}
-	return strings.ReplaceAll(text, "\r", "\n"), true
-}
-
 // at returns FILE:LINE of a node.
 func (s *source) at(n *yaml.Node) string { return fmt.Sprintf("%s:%d", s.name, n.Line) }
 
@@ -85,6 +71,9 @@ var lineRE = regexp.MustCompile(`\bline (\d+)\b(, column \d+)?:? ?`)
 
 var anchorRE = regexp.MustCompile(`unknown anchor '(.*)' referenced`)
 
+// unreadableRE matches the errors of the parser for bytes that aren't text.
+var unreadableRE = regexp.MustCompile(`UTF-8|Unicode character$|control characters`)
+
 // syntax adds file and line to an error of the parser, and names a tab that caused it.
 func (s *source) syntax(err error) error {
 	text := strings.TrimSpace(strings.TrimPrefix(err.Error(), "yaml: "))
@@ -94,6 +83,9 @@ func (s *source) syntax(err error) error {
 		text = strings.Replace(text, m[0], "", 1)
 	}
 	lines := bytes.Split(s.text, []byte("\n"))
+	if unreadableRE.MatchString(text) { // the parser names no line
+		return fmt.Errorf("%s:%d: %s: save the file as UTF-8 text", s.name, max(s.failsAt(err), 1), text)
+	}
 	if m := anchorRE.FindStringSubmatch(text); m != nil { // the parser names no line
 		line = 1 + slices.IndexFunc(lines, func(l []byte) bool { return bytes.Contains(l, []byte("*"+m[1])) })
 		text = fmt.Sprintf("the alias *%s has no anchor: write &%[1]s above it, in the same file", m[1])

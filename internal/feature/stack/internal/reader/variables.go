@@ -91,7 +91,6 @@ func (r *reader) readDotEnv(path string, v *variables, values map[string]string)
 	if err != nil {
 		return nil, err
 	}
-	text, _ = withLineFeeds(text)
 	over := r.budget.scan(text)
 	if over == nil {
 		// The parser misreads a name without a value in a last line that has no end.
@@ -138,5 +137,6 @@ func (r *reader) readText(path string) (string, error) {
 	if err := r.budget.spend(len(b), 1); err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	return textfile.Decode(path, b)
+	text := textfile.Decode(b)
+	return text, textfile.CheckEntries(path, text)
 }

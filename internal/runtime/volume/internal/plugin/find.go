@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 // probeTime is how long a plugin may take to say what it is.
@@ -41,7 +43,7 @@ func sockets(dirs []string) map[string]string {
 				out[name] = path
 			} else if name, ok := strings.CutSuffix(e.Name(), ".spec"); ok && e.Type().IsRegular() {
 				text, _ := os.ReadFile(path)
-				url := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+				url := strings.TrimSpace(textfile.Decode(text))
 				if socket, ok := strings.CutPrefix(url, "unix://"); ok {
 					out[name] = socket
 				}
