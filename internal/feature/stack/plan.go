@@ -495,6 +495,7 @@ func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
 		v.want.KeepEncryptedFirst(&was, now.network)
 		v.fields = slices.Concat(now.differences(was, v.want), file.canaryChanges(v.is), v.readingChanges())
 		v.updated = len(v.fields) > 0
+		p.warnOfMergedPorts(v, was.Ports)
 		if err := p.retry(ctx, v); err != nil {
 			return err
 		}

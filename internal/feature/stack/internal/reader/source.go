@@ -60,6 +60,11 @@ func parseSource(name string, b []byte) (*source, error) {
 	return s, nil
 }
 
+// Merges reports whether the stack has several files, or a file with several documents.
+func (ss Sources) Merges() bool {
+	return len(ss) > 1 || slices.ContainsFunc(ss, func(s *source) bool { return len(s.docs) > 1 })
+}
+
 // at returns FILE:LINE of a node.
 func (s *source) at(n *yaml.Node) string { return fmt.Sprintf("%s:%d", s.name, n.Line) }
 
