@@ -547,7 +547,7 @@ func TestBadRegistries(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said []string
-	far, gets := false, regexp.MustCompile(`pulling `+regexp.QuoteMeta(bad)+`/stuck:1: [0-9]+ kB of `)
+	far, gets := false, regexp.MustCompile(`pulling `+regexp.QuoteMeta(bad)+`/stuck:1: [0-9.]+kB of `)
 	for lines := bufio.NewScanner(told); lines.Scan(); {
 		said = append(said, lines.Text())
 		far = far || gets.MatchString(lines.Text())

@@ -166,7 +166,7 @@ func (d *volumeDisk) findings() (out []doctor.Finding) {
 			state = "full, so writes fail"
 		}
 		out = append(out, doctor.Warn(fmt.Sprintf("%s is %s: %s of %s are free", which, state,
-			units.BytesSize(float64(d.freeBytes)), units.BytesSize(float64(d.bytes))), remedy))
+			units.HumanSize(float64(d.freeBytes)), units.HumanSize(float64(d.bytes))), remedy))
 	}
 	if low(d.freeInodes, d.inodes, lowInodes) {
 		state := "nearly full"

@@ -43,7 +43,7 @@ func TestVolumeDisks(t *testing.T) {
 	}
 
 	must(os.WriteFile(paths["pg"]+"/table", make([]byte, 3800<<10), 0o600))
-	doctortest.Says(t, "95%", check(), "warn the disk of volumes logs", "pg ("+store.Dir+") is nearly full", "of 4MiB are free")
+	doctortest.Says(t, "95%", check(), "warn the disk of volumes logs", "pg ("+store.Dir+") is nearly full", "of 4.194MB are free")
 	if os.WriteFile(paths["pg"]+"/more", make([]byte, 1<<20), 0o600) == nil {
 		t.Fatal("the disk isn't full")
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/base/diskwatch"
@@ -58,7 +59,7 @@ func Room(dir string) error {
 		return fmt.Errorf("the disk of %s is read-only", dir)
 	}
 	if free := st.Bavail * uint64(st.Bsize); st.Blocks > 0 && free < minRoom {
-		return fmt.Errorf("the disk of %s is full (%d KiB free)", dir, free>>10)
+		return fmt.Errorf("the disk of %s is full (%s free)", dir, units.HumanSize(float64(free)))
 	}
 	if st.Files > 0 && st.Ffree == 0 {
 		return fmt.Errorf("the disk of %s is full: %w (all %d are used)", dir, diskwatch.ErrNoInodes, st.Files)

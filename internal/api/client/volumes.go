@@ -59,7 +59,7 @@ func MoveLine(m *shoalv1.VolumeMove) string {
 	case spec.MoveCopying:
 		if what = "copying to " + m.ToName; m.TotalBytes > 0 {
 			what += fmt.Sprintf(": %.0f%% of %s", 100*float64(m.CopiedBytes)/float64(m.TotalBytes),
-				units.HumanSizeWithPrecision(float64(m.TotalBytes), 3))
+				units.HumanSize(float64(m.TotalBytes)))
 		}
 	case spec.MoveStopping:
 		what = "stopping what uses it on " + m.FromName

@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
+	"github.com/docker/go-units"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/semaphore"
@@ -210,7 +211,7 @@ func (p *lentPart) Read(b []byte) (int, error) {
 		p.got.note(p.desc.Digest.String(), p.at, p.desc.Size)
 		if p.busy > slowTime && err == nil {
 			if float64(p.read)/p.busy.Seconds() < float64(p.rate) {
-				err, took = fmt.Errorf("it sends less than %s a second", size(p.rate)), p.busy
+				err, took = fmt.Errorf("it sends less than %s a second", units.HumanSize(float64(p.rate))), p.busy
 			}
 			p.busy, p.read = 0, 0
 		}

@@ -20,6 +20,7 @@ import (
 	remoteserrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
+	"github.com/docker/go-units"
 
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -335,23 +336,11 @@ func tellPull(ctx context.Context, got *transfer, tell func(string)) {
 		}
 		switch have, total := got.have(), got.total(); {
 		case total > 0 && got.open.Load() > 0:
-			tell(fmt.Sprintf(": %s of %s", size(have), size(total)))
+			tell(fmt.Sprintf(": %s of %s", units.HumanSize(float64(have)), units.HumanSize(float64(total))))
 		case have > 0:
 			tell(": unpacking")
 		}
 	}
-}
-
-func size(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MB", float64(n)/(1<<20))
-	case n >= 1<<10:
-		return fmt.Sprintf("%d kB", n>>10)
-	}
-	return fmt.Sprintf("%d B", n)
 }
 
 // passing tells of errors that another try may not meet.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -38,18 +39,6 @@ func toImageRow(i *shoalv1.Image) imageRow {
 func shortDigest(d string) string {
 	d = strings.TrimPrefix(d, "sha256:")
 	return d[:min(len(d), 12)]
-}
-
-func bytesText(n int64) string {
-	switch {
-	case n >= 1e9:
-		return fmt.Sprintf("%.2fGB", float64(n)/1e9)
-	case n >= 1e6:
-		return fmt.Sprintf("%.1fMB", float64(n)/1e6)
-	case n >= 1e3:
-		return fmt.Sprintf("%.1fkB", float64(n)/1e3)
-	}
-	return fmt.Sprintf("%dB", n)
 }
 
 func imageLs(c *cli.Env) *cobra.Command {
@@ -98,7 +87,7 @@ func imageLs(c *cli.Env) *cobra.Command {
 				if len(r.InUse) > 0 {
 					used = fmt.Sprintf("%d", len(r.InUse))
 				}
-				lines = append(lines, []string{r.Repository, r.Tag, id, bytesText(r.Size), used})
+				lines = append(lines, []string{r.Repository, r.Tag, id, units.HumanSize(float64(r.Size)), used})
 			}
 			c.Table(lines)
 			return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -53,7 +54,7 @@ func imagePrune(c *cli.Env) *cobra.Command {
 				return err
 			}
 			printNotes(c, "", resp)
-			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", bytesText(resp.Bytes))
+			fmt.Fprintf(c.Out, "Total reclaimed space: %s\n", units.HumanSize(float64(resp.Bytes)))
 			return nil
 		}}
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "remove all unused images, not just untagged ones")

@@ -66,14 +66,6 @@ func TestListing(t *testing.T) {
 	}
 }
 
-func TestSize(t *testing.T) {
-	for n, want := range map[float64]string{0: "0B", 999: "999B", 1000: "1.0kB", 123456: "123kB", 1.5e9: "1.5GB"} {
-		if got := Size(n); got != want {
-			t.Errorf("%v is %s, want %s", n, got, want)
-		}
-	}
-}
-
 // TestFit: a table fits a terminal, on which a note goes on in further lines; for
 // scripts nothing is shortened.
 func TestFit(t *testing.T) {

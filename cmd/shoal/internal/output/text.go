@@ -1,7 +1,6 @@
 package output
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -35,17 +34,4 @@ func Labels(m map[string]string) string {
 		out = append(out, spec.Raw(k)+"="+spec.Raw(m[k]))
 	}
 	return strings.Join(out, ",")
-}
-
-// Size formats a count of bytes in units of 1000, as Docker's stats does.
-func Size(n float64) string {
-	units := []string{"B", "kB", "MB", "GB", "TB", "PB"}
-	i := 0
-	for n >= 1000 && i < len(units)-1 {
-		n, i = n/1000, i+1
-	}
-	if i == 0 || n >= 100 {
-		return fmt.Sprintf("%.0f%s", n, units[i])
-	}
-	return fmt.Sprintf("%.1f%s", n, units[i])
 }

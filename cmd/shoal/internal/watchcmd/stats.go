@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
@@ -63,12 +63,12 @@ func (r *statsRow) cells(wide bool) []string {
 		pids = fmt.Sprint(*r.Pids)
 	}
 	out := []string{cli.Clip(r.Name, 20), cli.Clip(r.Node, 8), cpu, mem, limit}
-	io := output.Size(float64(r.RxBytes)) + " / " + output.Size(float64(r.TxBytes))
+	io := units.HumanSize(float64(r.RxBytes)) + " / " + units.HumanSize(float64(r.TxBytes))
 	if !wide {
 		return append(out, io, pids)
 	}
-	return append(out, share, io, output.Size(r.RxRate)+"/s", output.Size(r.TxRate)+"/s", fmt.Sprint(r.RxPackets), fmt.Sprint(r.TxPackets), fmt.Sprint(r.Dropped), fmt.Sprint(r.Connections),
-		output.Size(float64(r.ReadBytes))+" / "+output.Size(float64(r.WriteBytes)), pids)
+	return append(out, share, io, rateText(r.RxRate), rateText(r.TxRate), fmt.Sprint(r.RxPackets), fmt.Sprint(r.TxPackets), fmt.Sprint(r.Dropped), fmt.Sprint(r.Connections),
+		units.HumanSize(float64(r.ReadBytes))+" / "+units.HumanSize(float64(r.WriteBytes)), pids)
 }
 
 var (
@@ -191,7 +191,7 @@ func showDrops(ctx context.Context, c *cli.Env) error {
 	} else {
 		table := [][]string{{"NODE", "NETWORK", "REASON", "PACKETS", "SIZE"}}
 		for _, r := range rows {
-			table = append(table, []string{r.Node, r.Network, r.Reason, strconv.FormatUint(r.Packets, 10), output.Size(float64(r.Bytes))})
+			table = append(table, []string{r.Node, r.Network, r.Reason, strconv.FormatUint(r.Packets, 10), units.HumanSize(float64(r.Bytes))})
 		}
 		c.Table(table)
 	}
@@ -254,3 +254,6 @@ func stats(ctx context.Context, c *cli.Env, refs []string) ([]statsRow, error) {
 	})
 	return rows, nil
 }
+
+// rateText formats a number of bytes per second.
+func rateText(rate float64) string { return units.HumanSize(math.Round(rate)) + "/s" }

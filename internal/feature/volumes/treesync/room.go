@@ -45,7 +45,7 @@ func hasRoom(dir *os.File, need usage) error {
 	}
 	free, keep := int64(fs.Bavail)*int64(fs.Bsize), min(spareBytes, int64(fs.Blocks)*int64(fs.Bsize)/20)
 	if fs.Blocks > 0 && need.Bytes > 0 && need.Bytes > free-keep {
-		size := func(n int64) string { return units.BytesSize(float64(n)) }
+		size := func(n int64) string { return units.HumanSize(float64(n)) }
 		return fmt.Errorf("%w: the copy needs %s more, %s are free, and %s must stay free",
 			unix.ENOSPC, size(need.Bytes), size(free), size(keep))
 	}
