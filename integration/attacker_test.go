@@ -300,7 +300,7 @@ func (l *attacker) thieve(every repeat) {
 	news := 0
 	every("reports that are news each time", 50*time.Millisecond, func(ctx context.Context, to netip.Addr) error {
 		news++
-		_, err := clients[to].Report(ctx, &shoalv1.ReportRequest{Node: l.Self, Level: state.Level, Addr: l.Addr.String(), ControlPort: 2377, GossipPort: 7946,
+		_, err := clients[to].Report(ctx, &shoalv1.ReportRequest{Node: l.Self, Addr: l.Addr.String(), ControlPort: 2377, GossipPort: 7946,
 			Level: 1 << 30, Build: fmt.Sprint("evil", news), NanoCpus: math.MaxInt64, Memory: math.MaxInt64, Applied: math.MaxUint64, GossipKey: math.MaxUint64})
 		_ = err // some are taken: it is the node's own
 		return nil
