@@ -21,7 +21,7 @@ import (
 type levelKeeper struct {
 	h    *leader.Host
 	wake chan struct{} // has raise called
-	// patience is how long a new leader below levels.Lowest lets callers retry, while it waits for the managers' reports.
+	// patience is how long a new leader below levels.Lowest lets changes wait, while it waits for the managers' reports.
 	patience time.Duration
 
 	mu sync.Mutex

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/leader"
+	"github.com/shoalnet/shoal/internal/model/calls"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -31,7 +33,7 @@ func (l *levelKeeper) reachLowest(ctx context.Context) bool {
 		l.storeBuilds(ctx)
 		l.raise(ctx)
 		if !warned && time.Since(l.h.Reports.Began()) > l.patience {
-			l.h.Log.Error("can't lead the cluster", "error", l.tooLow())
+			l.h.Log.Error("can't migrate the cluster's state", "error", l.tooLow())
 			warned = true
 		}
 		select {
@@ -42,6 +44,29 @@ func (l *levelKeeper) reachLowest(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// delaying lets changes wait for the migration, which usually ends a moment after the election.
+func (l *levelKeeper) delaying(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if calls.Changes(r.URL.Path) {
+			l.awaitLowest(r.Context())
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// awaitLowest waits while this manager leads below levels.Lowest, at most until its patience ends.
+func (l *levelKeeper) awaitLowest(ctx context.Context) {
+	for changed := l.h.Changed(); l.h.Leads() && l.h.Level() < levels.Lowest; changed = l.h.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(l.h.Reports.Began().Add(l.patience))):
+			return
+		}
+	}
 }
 
 // storeBuilds stores the levels that managers have reported. The rest of a report may need a higher level.

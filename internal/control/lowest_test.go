@@ -35,12 +35,12 @@ func write(t *testing.T, l *simNode, level int, c state.Command) error {
 
 // olderCluster returns the leader and the other managers of a cluster whose log is that of 1.0.0. Its service web has
 // no task yet.
-func olderCluster(t *testing.T) (l *simNode, others []*simNode) {
+func olderCluster(t *testing.T, patience time.Duration) (l *simNode, others []*simNode) {
 	var all []*simNode
 	var servers []raft.Server
 	for i := range 3 {
 		n := newNode(t, fmt.Sprint("node", i+1), spec.RoleManager)
-		n.tune.DownRegardless, n.tune.Erase = time.Nanosecond, 20*time.Millisecond
+		n.tune.DownRegardless, n.tune.Erase = patience, 20*time.Millisecond
 		n.node.Level, n.node.Build = levels.V1_0, "1.0.0"
 		n.start()
 		all, servers = append(all, n), append(servers, raft.Server{ID: raft.ServerID(n.node.ID), Address: n.mgr.address()})
@@ -85,7 +85,7 @@ func TestOlderClusterWaitsForItsManagers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l, others := olderCluster(t)
+			l, others := olderCluster(t, time.Nanosecond)
 			hear(t, l, l)
 			hear(t, l, others[0])
 			if err := tell(t, l, others[1], levels.V1_0); !isRefusal(err, "is too old for this cluster") {
@@ -111,6 +111,25 @@ func TestOlderClusterWaitsForItsManagers(t *testing.T) {
 				return errors.Join(hasMigratedSnapshot(l), hasMigratedSnapshot(others[0]))
 			})
 		})
+	}
+}
+
+// TestChangeWaitsForTheMigration: a script goes on as soon as it has started the upgraded agents.
+func TestChangeWaitsForTheMigration(t *testing.T) {
+	t.Parallel()
+	l, others := olderCluster(t, time.Hour)
+	created := make(chan error, 1)
+	go func() { created <- createNetwork(l, "app") }()
+	select {
+	case err := <-created:
+		t.Fatalf("before the managers have reported: %v", err)
+	case <-time.After(200 * time.Millisecond):
+	}
+	for _, n := range append(others, l) {
+		hear(t, l, n)
+	}
+	if err := <-created; err != nil {
+		t.Error(err)
 	}
 }
 

@@ -428,7 +428,7 @@ func (m *Manager) confirm(term uint64) bool {
 func (m *Manager) Handler() http.Handler {
 	_, h := rpc.NewControlHandler(m.service, peer.CompressLarge(), connect.WithReadMaxBytes(state.MaxCommand),
 		connect.WithInterceptors(m.service.Interceptor(), peer.Owner{}, known{m.cfg.Node}))
-	return h
+	return m.levels.delaying(h)
 }
 
 // replica implements leader.Store.

@@ -27,7 +27,8 @@ func (s *State) selectors() []*service {
 // selects reports whether a container on a node meets a service's selectors and constraints.
 func (s *State) selects(sp spec.ServiceSpec, node string, t spec.TaskSpec) bool {
 	n := s.nodes[node]
-	if n == nil || n.Level < levels.V0_2 || !t.Owner.Foreign() || !sp.Selects(t.Labels) {
+	attaches := n != nil && n.Level >= levels.V0_2
+	if !attaches || !t.Owner.Foreign() || !sp.Selects(t.Labels) {
 		return false
 	}
 	return !slices.ContainsFunc(sp.Constraints, func(text string) bool {

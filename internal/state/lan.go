@@ -151,10 +151,12 @@ func askRouter(n *spec.Network, ipv6 bool, rules int) error {
 	for _, c := range n.Configs {
 		given = given || c.Options[spec.OptSLAAC] != ""
 	}
+	lacksSubnet6 := ipv6 && n.OnLAN() && !n.Has6()
+	undecided := !given && n.ConfigFrom == ""
 	switch {
 	case rules < levels.V1_0 && given:
 		return failf(ErrLevel, "network %s: option %s needs all managers at feature level %d", n.Name, spec.OptSLAAC, levels.V1_0)
-	case rules >= levels.V1_0 && ipv6 && n.OnLAN() && !n.Has6() && !given && n.ConfigFrom == "":
+	case rules >= levels.V1_0 && lacksSubnet6 && undecided:
 		with := map[string]string{spec.OptSLAAC: "true"}
 		maps.Copy(with, n.Options)
 		n.Options = with

@@ -83,7 +83,8 @@ func (s *State) enableMesh() Result {
 		return Result{Err: err}
 	}
 	next := *s.cluster
-	if next.Mesh = true; s.rules >= levels.V1_0 {
+	next.Mesh = true
+	if s.rules >= levels.V1_0 {
 		next.MeshIsolation = spec.IsolationOn
 	}
 	s.cluster, s.changed = &next, s.index

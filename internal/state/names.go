@@ -196,7 +196,8 @@ func (s *State) checkServiceNames(sp, old spec.ServiceSpec) error {
 				continue // it gives way, see yield
 			}
 			n := clash(sp.Name, as, t.Name, a.Aliases)
-			if n == "" && s.rules >= levels.V0_2 && t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager {
+			ofWorker := t.Spec.Owner.Foreign() && s.RoleOf(t.Node) != spec.RoleManager
+			if n == "" && s.rules >= levels.V0_2 && ofWorker {
 				had, _ := aliases(old, a.Network)
 				if i := slices.IndexFunc(as, func(x string) bool { return hasName(a.Aliases, x) && !hasName(had, x) }); i >= 0 {
 					n = as[i] // a worker would get a share of the service's clients

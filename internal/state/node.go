@@ -200,8 +200,9 @@ func (s *State) nextNumber() (int, bool) {
 func (s *State) returned(n *node) {
 	for _, t := range n.tasks { // independent of each other: of one slot's tasks only one can be revived, see below
 		if t.Status.State == spec.TaskLost && !t.Status.Released && s.revivable(t) && !s.rival(t) {
+			t.Status.State = spec.TaskAssigned
 			// Nodes below levels.V0_3 may not say when they have told all.
-			if t.Status.State = spec.TaskAssigned; s.rules < levels.V1_0 || n.Level < levels.V0_3 {
+			if s.rules < levels.V1_0 || n.Level < levels.V0_3 {
 				t.Status.State = max(t.was, spec.TaskAssigned)
 			}
 			t.explain(s.rules, spec.Cause{})

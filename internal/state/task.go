@@ -476,7 +476,8 @@ func (q Data) Unconfirmed(node string) bool {
 
 // lose marks a task of a node that is down.
 func (s *State) lose(t *task, now int64) {
-	if t.ended = now; s.rules < levels.V1_0 || !t.unconfirmed() {
+	t.ended = now
+	if s.rules < levels.V1_0 || !t.unconfirmed() {
 		t.was = t.Status.State
 	}
 	t.Status.State = spec.TaskLost

@@ -40,7 +40,8 @@ func (vs *volumes) replaceMissed(vol *volume, c *volumeCopy) {
 // mayTakeOver reports whether an import on a node has to be remembered.
 func (vs *volumes) mayTakeOver(name, node string) bool {
 	vol := vs.byName[name]
-	return vs.env.Level() >= levels.V1_0 && vol != nil && len(vol.homes) > 0 && !vol.isHome(node)
+	usedElsewhere := vol != nil && len(vol.homes) > 0 && !vol.isHome(node)
+	return vs.env.Level() >= levels.V1_0 && usedElsewhere
 }
 
 // noteImport records an import, and asks the nodes of the other copies whether replicas run there.

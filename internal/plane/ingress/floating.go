@@ -133,8 +133,8 @@ func (b *builder) relays() map[int]spec.Peer {
 	}
 	out := map[int]spec.Peer{}
 	for _, p := range b.v.Peers {
-		if p.ID != b.v.Self && routable(p) && p.Addr.BitLen() == b.v.Underlay.Addr.BitLen() &&
-			(!encrypted || b.v.Encrypts(p)) {
+		reached := p.ID != b.v.Self && routable(p) && p.Addr.BitLen() == b.v.Underlay.Addr.BitLen()
+		if reached && (!encrypted || b.v.Encrypts(p)) {
 			out[p.Number] = p
 		}
 	}

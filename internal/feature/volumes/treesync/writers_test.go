@@ -103,7 +103,8 @@ func TestFileAtRestIsNotReadAgain(t *testing.T) {
 	defer f.Close()
 	settle(t, in("open"))
 	_, err = oneRound(from, r, false, 0)
-	if must(t, err); r.tree.files["rest"].stamp.Size >= 0 || r.tree.files["open"].stamp != (stamp{}) {
+	must(t, err)
+	if r.tree.files["rest"].stamp.Size >= 0 || r.tree.files["open"].stamp != (stamp{}) {
 		t.Errorf("the stamps are %v and %v", r.tree.files["rest"].stamp, r.tree.files["open"].stamp)
 	}
 

@@ -55,12 +55,14 @@ func (s *Scope) name(name string, n spec.Network, others *neighbours) error {
 	}
 	outside := strings.ContainsAny(plainFields.ReplaceAllString(name, "x"), ".{") // it could be a host's
 	holders := others.holders[low]
+	staysPublic := others.shared && strings.Contains(name, "{") // a template can't become private
+	mayHide := others.locked || !owner || staysPublic
 	switch stack := s.stackByName(name); {
 	case stack != "" && !s.user.Deploys(stack):
 		return refuse("belongs to stack " + stack)
 	case others.ofLocked[low] != "":
 		return refuse("a service with more rights there uses for " + others.ofLocked[low])
-	case outside && (others.locked || !owner || others.shared && strings.Contains(name, "{")):
+	case outside && mayHide:
 		return refuse("could hide a host from others there")
 	case len(holders) == 0 && (!outside || !others.shared):
 		return nil
