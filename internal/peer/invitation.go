@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/shoalnet/shoal/internal/base/textfile"
 )
 
 const invitationPrefix = "SHOAL-USER-"
@@ -29,7 +31,7 @@ func checksum(body string) string {
 
 // ParseInvitation reads an invitation, also one that a mail has wrapped or changed the case of.
 func ParseInvitation(s string) (Invitation, error) {
-	s = strings.ToLower(strings.Join(strings.Fields(s), ""))
+	s = strings.ToLower(strings.Join(strings.Fields(textfile.Decode([]byte(s))), ""))
 	if strings.HasPrefix(s, strings.ToLower(tokenPrefix)) {
 		return Invitation{}, errors.New("this is a join token for a node: 'shoal user create' prints an invitation")
 	}

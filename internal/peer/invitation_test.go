@@ -9,7 +9,7 @@ import (
 func FuzzInvitation(f *testing.F) {
 	want := Invitation{Token{Digest([]byte("root")), NewSecret()}, []string{"192.0.2.1:2377", "[2001:db8::1]:2377"}}
 	text := want.String()
-	for _, saved := range []string{text, strings.ToUpper(text), text[:70] + "\r\n  " + text[70:] + "\r\n"} {
+	for _, saved := range []string{text, strings.ToUpper(text), "\ufeff" + text[:70] + "\r\n  " + text[70:] + "\r\n"} {
 		if got, err := ParseInvitation(saved); err != nil || !reflect.DeepEqual(got, want) {
 			f.Errorf("%q: got %v, %v", saved, got, err)
 		}

@@ -49,7 +49,7 @@ func IsCredential(text string) bool {
 
 // ParseCredential reads a credential, also one that was wrapped or is in quotes.
 func ParseCredential(text string) (*Context, error) {
-	text = strings.Trim(strings.Join(strings.Fields(text), ""), `"'`)
+	text = strings.Trim(strings.Join(strings.Fields(textfile.Decode([]byte(text))), ""), `"'`)
 	c := &Context{Name: CredentialName}
 	body, ok := strings.CutPrefix(text, credentialPrefix)
 	packed, err := base64.RawURLEncoding.DecodeString(body)

@@ -27,7 +27,7 @@ func TestCredentialAsPeopleSaveIt(t *testing.T) {
 	if err := os.WriteFile(file, []byte(wide), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, ref := range []string{text, text + "\r\n", `"` + text + `"`, text[:70] + "\n  " + text[70:], file} {
+	for _, ref := range []string{text, "\ufeff" + text + "\r\n", `"` + text + `"`, text[:70] + "\n  " + text[70:], file} {
 		got, err := Open(ref)
 		if err != nil || !slices.Equal(got.Key, want.Key) || !slices.Equal(got.Endpoints(), want.Endpoints()) {
 			t.Errorf("%.20q: %v", ref, err)
