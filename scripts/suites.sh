@@ -55,7 +55,7 @@ quick_omits() { unit_packages | grep -E "^\./($(words suite quick except | tr ' 
 
 quick_scenarios() { # PATTERN; the tests in $want must run
   if PATH=$PATH:/usr/sbin unshare --map-root-user --net --mount ip link add type veth 2>/dev/null; then
-    plain uncached tests scenarios go_test ./integration/scenarios "$1"
+    plain uncached tests scenarios go_test ./integration/scenarios "$1" -skip 'AsCompose$' # the full tier has those
   else
     omit "the scenarios, which need the program ip, and root or user namespaces: make test, as root"
   fi

@@ -44,8 +44,13 @@ type shownStack struct {
 }
 
 // TestStacksOfManual deploys each stack file of the guides and of examples/ to a new cluster, with stand-ins for the
-// images. A deploy must succeed without a warning. With --compose, it may only warn that nothing restarts a service.
-func TestStacksOfManual(t *testing.T) {
+// images. A deploy must succeed without a warning.
+func TestStacksOfManual(t *testing.T) { deployShownStacks(t, false) }
+
+// TestStacksOfManualAsCompose deploys them with --compose, which may only warn that nothing restarts a service.
+func TestStacksOfManualAsCompose(t *testing.T) { deployShownStacks(t, true) }
+
+func deployShownStacks(t *testing.T, compose bool) {
 	t.Parallel()
 	blocks, files := stackBlocks(t), exampleStacks(t)
 	if len(blocks) < 25 || len(files) < 3 {
@@ -54,11 +59,7 @@ func TestStacksOfManual(t *testing.T) {
 	for _, s := range slices.Concat(blocks, files) {
 		t.Run(fmt.Sprintf("%s/%d", s.source, s.number), func(t *testing.T) {
 			t.Parallel()
-			s.deploy(t, false)
-		})
-		t.Run(fmt.Sprintf("%s/%d/compose", s.source, s.number), func(t *testing.T) {
-			t.Parallel()
-			s.deploy(t, true)
+			s.deploy(t, compose)
 		})
 	}
 }
