@@ -181,6 +181,7 @@ func (r *runner) tell(ctx context.Context, st runtime.Status) {
 		r.cfg.Journal.Container(r.task, "health_status: "+health)
 	}
 	r.status.Listened, r.status.Health, r.status.Paused = listened, health, f.paused
+	r.status.Cause, r.status.Message = why, cause.Text(why) // a report must not have the new health with the old reason
 	r.mu.Unlock()
 	r.state(state, why)
 }
