@@ -21,11 +21,15 @@ var allowed = map[string]struct {
 	"internal/feature/stack/internal/reader/bind.go":      {1, "errors of Docker's loader"},
 	"internal/feature/stack/internal/reader/merge.go":     {3, "errors of Docker's loader"},
 	"internal/feature/stack/internal/reader/places.go":    {6, "errors of Docker's loader and schema"},
-	"internal/feature/stack/internal/reader/source.go":    {7, "errors of the YAML parser"},
+	"internal/feature/stack/internal/reader/source.go":    {9, "errors of the YAML parser"},
 	"internal/feature/stack/internal/reader/variables.go": {1, "errors of the parser of .env"},
 	"vip/ipvs/ipvs.go":                                    {2, "the output of modprobe"},
 
 	"internal/feature/routes/onleader/dnschallenge/providers.go": {1, "the library has Cloudflare's codes only in its message"},
+
+	// The first releases gave only words, which never change.
+	"agent/internal/runner/stop.go":   {2, "errors of their shims, which outlive upgrades"},
+	"internal/state/migratecauses.go": {2, "their stored messages"},
 
 	// Constants that look like words, but are stored or exported, and so never change.
 	"agent/internal/checks/firewall.go": {1, "agent.Config.Blocked promises texts with ingress.BeforeAdvice"},

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/shoalnet/shoal/agent"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/feature/routes/slots"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/kernel/fdmsg"
@@ -75,7 +76,8 @@ func (p *proxy) serve(c *net.UnixConn) {
 		if req.Update != nil {
 			p.update(req.Update)
 		}
-		if err != nil || fdmsg.SendLarge(c, wire.Reply{State: &wire.State{Binary: p.Binary(), Options: true}}) != nil || req.Retire != nil {
+		state := &wire.State{Binary: p.Binary(), Options: true, Level: levels.Current}
+		if err != nil || fdmsg.SendLarge(c, wire.Reply{State: state}) != nil || req.Retire != nil {
 			return
 		}
 	}
