@@ -58,7 +58,7 @@ func (s site) browse(script string, manager lab.Node, env ...string) {
 	defer cancel()
 	env = append(env, "SHOAL_BIN="+bin, "SHOAL_LAB="+s.Name, fmt.Sprintf("SHOAL_PAGE=https://%s:9948", manager.Addr))
 	var out strings.Builder
-	code, err := s.Exec(ctx, "node1", uitest.Command(s.T, filepath.Join(repo, "ui", "web"), script, env...), nil, &out, &out)
+	code, err := s.Exec(ctx, "node1", uitest.Command(s.T, filepath.Join(repo, "internal", "feature", "ui", "web"), script, env...), nil, &out, &out)
 	if s.Log(out.String()); code != 0 || err != nil {
 		s.Errorf("exit status %d: %v", code, err)
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
 )
 
 // holders returns the names of the nodes whose disks have a volume, or a part of a copy of it.

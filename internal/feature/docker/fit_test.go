@@ -73,7 +73,7 @@ func TestWhatASwarmAccepts(t *testing.T) {
 		"type of a bind": {volume(`"type": "volume", "o": "bind", "device": "/a"`),
 			func(s service) any { return s.Task.Mounts[0].DriverOpts["type"] }, "none", ""},
 		"join": {container(`"Env": ["A={{join \"-\" .Service.Name .Task.Slot}}"]`),
-			func(s service) any { level, _ := s.NeedsLevel(); return level }, "8", ""},
+			func(s service) any { level, _ := s.NeedsLevel(); return level }, "12", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var in swarm.ServiceSpec
