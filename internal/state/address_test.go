@@ -131,7 +131,7 @@ func TestPortsAtFloatingAddresses(t *testing.T) {
 	wantRefusal(t, c.apply(Command{UpdateService: &UpdateService{Ref: "a", Rollback: true}}).Err, "no floating address public")
 
 	old := c.s.Nodes()[2]
-	old.Level = levels.V0_3 - 1
+	old.Level = levels.V0_2
 	c.must(Command{UpsertNode: &UpsertNode{Node: old}})
 	wantRefusal(t, c.respecify("b", func(sp *spec.ServiceSpec) { sp.Replicas++ }), "")
 	wantRefusal(t, c.respecify("b", func(sp *spec.ServiceSpec) { sp.Ports[0].Published++ }), "upgrade or remove that node")

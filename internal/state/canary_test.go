@@ -267,7 +267,7 @@ func TestCanaryRefused(t *testing.T) {
 	refusedWith(t, c.tryCanary(id, 10, env("3")), "isn't complete")
 	c.settle()
 	older := c.s.nodes[c.sorted()[1].id].Node
-	older.Level = levels.V0_3 - 1
+	older.Level = levels.V0_2
 	c.must(Command{UpsertNode: &UpsertNode{Node: older}})
 	refusedWith(t, c.tryCanary(id, 10, env("3")), "n2 is below feature level 12")
 }

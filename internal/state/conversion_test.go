@@ -41,7 +41,7 @@ func TestConvertNetwork(t *testing.T) {
 	c := newTrustedCluster(t)
 	ns := c.joinAll(2)
 	c.encryptOn(true, ns...)
-	c.atLevel(levels.V0_4-1, ns...)
+	c.atLevel(levels.V0_3, ns...)
 	n := c.net("app", nil)
 	web := c.service(svcSpec("web", 2, "app"))
 	c.settle()
@@ -75,7 +75,7 @@ func TestConvertNetwork(t *testing.T) {
 	}
 
 	// An older node would use another VNI.
-	c.atLevel(levels.V0_4-1, ns[1])
+	c.atLevel(levels.V0_3, ns[1])
 	c.settle()
 	for _, x := range c.live(web.ID) {
 		if x.Node != ns[0].id {

@@ -81,7 +81,7 @@ func TestContainersBelongToTheirNodes(t *testing.T) {
 }
 
 func TestContainersBelongedToTheCluster(t *testing.T) {
-	c := newClusterAt(t, levels.V1_0-1, 24)
+	c := newClusterAt(t, levels.V0_4, 24)
 	n := c.joinAll(2)
 	if err := c.container("agent", n[0], false).Err; err != nil {
 		t.Fatal(err)

@@ -83,7 +83,7 @@ func TestLargeClustersGatherNetworks(t *testing.T) {
 func TestAnOldNodeKeepsAClusterSmall(t *testing.T) {
 	c := newCluster(t)
 	nodes := c.joinAll(3)
-	for _, level := range []int{levels.V0_2 - 1, levels.V0_2} {
+	for _, level := range []int{levels.V0_1, levels.V0_2} {
 		n, _ := c.s.NodeByID(nodes[2].id)
 		n.Level, n.Role, n.Build = level, spec.RoleWorker, fmt.Sprint(level)
 		c.must(Command{UpsertNode: &UpsertNode{n}})

@@ -13,7 +13,7 @@ func TestGatewayOutsideTheSubnetOfALAN(t *testing.T) {
 	c, _ := lanCluster(t)
 	n := spec.Network{ID: c.id("net"), Name: "far", Driver: spec.DriverMacvlan, Options: map[string]string{spec.OptParent: "eth0"},
 		Subnets: []netip.Prefix{netip.MustParsePrefix("198.51.100.8/30")}, Gateways: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
-	if err := checkGatewayLevel(n, levels.V1_1-1); !errors.Is(err, ErrLevel) {
+	if err := checkGatewayLevel(n, levels.V1_0); !errors.Is(err, ErrLevel) {
 		t.Errorf("below its level: %v", err)
 	}
 	c.must(Command{CreateNetwork: &CreateNetwork{Network: n}})

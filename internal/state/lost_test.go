@@ -24,7 +24,7 @@ func TestRemoveNetworkWhileNodeIsDown(t *testing.T) {
 	c.must(Command{StopTask: &StopTask{Ref: own.ID, Remove: true}})
 	wantErr(t, c.apply(remove).Err, ErrEnding, "(ending)") // the tasks of the other nodes
 	c.settle()
-	c.level = levels.V0_3 - 1
+	c.level = levels.V0_2
 	wantErr(t, c.apply(remove).Err, ErrEnding, "(ending)")
 	c.level = Level
 	c.must(remove)

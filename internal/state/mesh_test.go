@@ -29,7 +29,7 @@ func TestEnableMesh(t *testing.T) {
 	}
 	enable := Command{EnableMesh: &EnableMesh{}}
 	upsert(ns[0].id, func(n *spec.Node) { n.Level = Level })
-	if r := upsert(ns[1].id, func(n *spec.Node) { n.Level, n.Mesh = levels.V0_4-1, meshNode(2) }); r.Node.Mesh != nil {
+	if r := upsert(ns[1].id, func(n *spec.Node) { n.Level, n.Mesh = levels.V0_3, meshNode(2) }); r.Node.Mesh != nil {
 		t.Error("a cluster without the mesh keeps a node's key")
 	}
 	refused(c.apply(enable), "upgrade shoal there")

@@ -18,7 +18,7 @@ type teams struct {
 
 func newTeams(t *testing.T) teams {
 	c := teams{t, New()}
-	c.apply(Command{InitCluster: &InitCluster{Cluster: Cluster{ID: "cluster"}, DefaultNetwork: spec.NewID(), Level: levels.V0_4 - 1}})
+	c.apply(Command{InitCluster: &InitCluster{Cluster: Cluster{ID: "cluster"}, DefaultNetwork: spec.NewID(), Level: levels.V0_3}})
 	c.apply(Command{UpsertNode: &UpsertNode{Node: spec.Node{ID: "node", Name: "node", Role: spec.RoleManager, Level: Level,
 		Addr: netip.MustParseAddr("192.0.2.1"), ControlPort: 1, GossipPort: 2, Containers: true}}})
 	for _, name := range []string{"proxy", "own"} {

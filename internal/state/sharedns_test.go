@@ -47,7 +47,7 @@ func TestOwnerMustRunOnlyAtStart(t *testing.T) {
 }
 
 func TestOwnerHadToRunAtCreation(t *testing.T) {
-	c := newClusterAt(t, levels.V1_1-1, 24)
+	c := newClusterAt(t, levels.V1_0, 24)
 	n := c.join("n1")
 	c.created("db", n, spec.TaskSpec{})
 	wantErr(t, c.created("app", n, spec.TaskSpec{NetworkOf: "db"}).Err, ErrInvalid, "non running container")
@@ -57,7 +57,7 @@ func TestOwnerHadToRunAtCreation(t *testing.T) {
 func TestOlderNodeSharesNoNamespace(t *testing.T) {
 	c := newCluster(t)
 	n := c.joinAll(2)[1]
-	c.runsLevel(n, levels.V1_1-1)
+	c.runsLevel(n, levels.V1_0)
 	c.created("db", n, spec.TaskSpec{})
 	wantErr(t, c.created("app", n, spec.TaskSpec{IPCOf: "db"}).Err, ErrLevel, "node n2 has feature level")
 }

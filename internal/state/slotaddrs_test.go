@@ -235,7 +235,7 @@ func TestStableByDefault(t *testing.T) {
 		t.Error("an existing service has got the default")
 	}
 	old := c.s.Nodes()[2]
-	old.Level = levels.V0_4 - 1
+	old.Level = levels.V0_3
 	c.s.nodes[old.ID].Level, c.strict = old.Level, false // as after a downgrade
 	sp := c.s.services[id].Spec.Clone()
 	if sp.Name = "other"; c.service(sp).Stable {

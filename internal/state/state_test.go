@@ -250,7 +250,7 @@ func TestVIPs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s.Apply(s.index+1, Command{CreateService: &CreateService{ID: "svcother0000", Spec: svcSpec("web", 1)}}.Stamped(levels.V1_0-1)).Err
+		return s.Apply(s.index+1, Command{CreateService: &CreateService{ID: "svcother0000", Spec: svcSpec("web", 1)}}.Stamped(levels.V0_4)).Err
 	}
 	if err := taken(); !errors.Is(err, ErrInUse) {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ func oldDisksOf(c *cluster, nodes int) *disks {
 	_, c.strict = c.tb.(*testing.T)
 	c.joinAll(nodes)
 	c.containersOn()
-	c.must(Command{RaiseLevel: &RaiseLevel{Level: levels.V0_3 - 1}})
+	c.must(Command{RaiseLevel: &RaiseLevel{Level: levels.V0_2}})
 	d := &disks{cluster: c, rows: map[string]map[string][]int{}, full: map[string]bool{}, acked: map[string][]int{}}
 	d.guards, d.imported = map[string][]Guard{}, map[string]string{}
 	for _, n := range c.nodes {

@@ -112,7 +112,7 @@ func TestRollbackUndoesScaleAfterUpdate(t *testing.T) {
 func TestOldEntriesOverwriteTheWayBack(t *testing.T) {
 	c, id := updateCluster(t, 2, 2, slowly(spec.FailurePause))
 	c.change(id, env("2"))
-	c.level = levels.V1_1 - 1
+	c.level = levels.V1_0
 	c.scale("web", 3)
 	if got := c.s.services[id].Previous; got.Task.Env[0] != "V=2" || got.Replicas != 2 {
 		t.Errorf("the previous spec is %+v", got)

@@ -22,7 +22,7 @@ func TestServiceTakesNameOfWorkersContainer(t *testing.T) {
 	db := c.container("db", n[1], true, spec.NetworkAttachment{Network: "open"}).Task
 
 	// An older node's DNS would answer with both.
-	c.runsLevel(n[2], levels.V1_1-1)
+	c.runsLevel(n[2], levels.V1_0)
 	early := c.apply(Command{CreateService: &CreateService{ID: c.id("svc"), Spec: svcSpec("db", 0, "open")}})
 	wantErr(t, early.Err, ErrExists, "task db of node n2 has the name db")
 	c.runsLevel(n[2], Level)
