@@ -140,16 +140,18 @@ suite_days() {
 
 suite_unit() { plain compile_units && plain units unit -short; }
 
-# The short tests with the race detector, and the labs whose agents have it. It compiles while an earlier suite ends.
+# The short tests with the race detector, and the labs whose agents have it. race:build only compiles, beside the next suite.
 suite_race() {
   local without names
   without=$(unit_packages | grep -vxF -e "$(race_packages)") names=$(race_labs)
-  build_e2e && (renice -n 19 -p $BASHPID >/dev/null; compile bin/race/shoal make -s bin/race/shoal && compile_units -race) || return
+  [ "${1:-}" != build ] || { beside in_turn check 'race build' build_race; return; }
+  build_e2e && build_race || return
   finish
   want=$names SHOAL_RACE=$SHOAL_BIN/race/shoal beside e2e race "$(matching "$names")"
   units race -race -short
   finish 1
 }
+build_race() (renice -n 19 -p $BASHPID >/dev/null; compile bin/race/shoal make -s bin/race/shoal && compile_units -race)
 race_labs() { grep -ohE '^func Test\w+ForRaces' integration/*_test.go | cut -c6- | xargs; }
 
 # The race detector would only slow down packages without goroutines and locks, those that only compute, and the tests
