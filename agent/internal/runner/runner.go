@@ -98,6 +98,9 @@ func (r *runner) state(s spec.TaskState, why spec.Cause) {
 	msg := cause.Text(why)
 	r.mu.Lock()
 	r.status.State, r.status.Cause, r.status.Message, r.status.At = s, why, msg, time.Now().UnixMilli()
+	if s == spec.TaskStopping && r.fit.dead != noCause { // no earlier, or a report had it with the old state's reason
+		r.status.Health = r.fit.health(r.task)
+	}
 	r.mu.Unlock()
 	r.node.PublishStatus()
 	r.log.Info("task", "task", r.name(), "state", s, "message", msg)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -45,12 +44,8 @@ func (r *runner) watch(ctx context.Context, look func(context.Context)) error {
 		}
 		r.mu.Lock()
 		dead := r.fit.dead
-		if dead != noCause { // what of it is told from here on has it
-			r.status.Health = r.fit.health(r.task)
-			if r.status.Health == spec.HealthUnhealthy {
-				r.status.Cause, r.status.Message = dead, cause.Text(dead)
-				r.cfg.Journal.Container(r.task, "health_status: "+r.status.Health)
-			}
+		if dead != noCause && r.fit.health(r.task) == spec.HealthUnhealthy {
+			r.cfg.Journal.Container(r.task, "health_status: "+spec.HealthUnhealthy)
 		}
 		r.mu.Unlock()
 		if dead != noCause {
