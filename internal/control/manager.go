@@ -202,10 +202,10 @@ func (m *Manager) Bootstrap(ctx context.Context, c state.Cluster, trust *state.T
 // Run leads while this manager is the leader, and shuts raft down when ctx ends.
 func (m *Manager) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
-	var wg, timers sync.WaitGroup
+	var wg, timers, eraser sync.WaitGroup
 	timers.Go(func() { m.trans.timers.Run(ctx, m.raft) })
 	timers.Go(func() { m.trans.guard.Run(ctx) })
-	timers.Go(func() { m.keepErased(ctx) })
+	eraser.Go(func() { m.keepErased(ctx) })
 	defer timers.Wait()
 	defer end()
 	lead := func() context.CancelFunc {
@@ -221,6 +221,8 @@ func (m *Manager) Run(ctx context.Context) error {
 		if err := m.raft.Shutdown().Error(); err != nil {
 			m.log.Error("Raft shutdown failed", "error", err)
 		}
+		end()
+		eraser.Wait() // it uses the store
 		m.trans.Close()
 		m.store.Close()
 	}()
