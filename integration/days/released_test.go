@@ -68,7 +68,7 @@ func releasedDays(t *testing.T) map[string]string {
 	t.Helper()
 	const test, program = "integration/days/days_test.go", "integration/internal/days/print"
 	tree := t.TempDir()
-	if err := released.Unpack(tree, "go.mod", "go.sum", test, "integration/internal/days/plan"); err != nil {
+	if err := released.Unpack(tree, "go.mod", test, "integration/internal/days/plan"); err != nil {
 		t.Fatal(err)
 	}
 	source, _ := os.ReadFile(filepath.Join(tree, test))
@@ -79,7 +79,12 @@ func releasedDays(t *testing.T) map[string]string {
 	if err := os.CopyFS(filepath.Join(tree, program), fstest.MapFS{"main.go": {Data: []byte(printDay)}}); err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "build", "-C", tree, "-buildvcs=false", "-o", "print", "./"+program)
+	// The test's namespace has no network, and only today's modules are sure to be in Go's cache.
+	modules, err := filepath.Abs("../../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := exec.Command("go", "build", "-C", tree, "-modfile", modules, "-buildvcs=false", "-o", "print", "./"+program)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the generator of the release: %v\n%s", err, out)
 	}
