@@ -11,8 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/feature/routes/wire"
 	"github.com/shoalnet/shoal/internal/node/listen"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // unsentBytes bounds what waits in the kernel for a client. With megabytes there, a client that reads slowly would
@@ -65,8 +67,12 @@ func listenOn(name wire.Socket, reuse bool) (fd int, err error) {
 		if name := listen.PortOwner("tcp", port); name != "" {
 			owner = name
 		}
-		return -1, fmt.Errorf("routes need port %d/tcp, which is in use by %s: stop that program, or keep the proxy "+
-			"off this node with 'shoal route config --constraint-add'", port, owner)
+		held := cause.AtPort(cause.PortHeld, port, spec.TCP)
+		if name.At.IsValid() {
+			held = cause.With(held, cause.Address, name.At.String())
+		}
+		return -1, cause.Wrap(held, fmt.Errorf("routes need port %d/tcp, which is in use by %s: stop that program, or keep the proxy "+
+			"off this node with 'shoal route config --constraint-add'", port, owner))
 	}
 	if err != nil {
 		return -1, err
