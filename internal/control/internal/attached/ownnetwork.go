@@ -89,7 +89,7 @@ func (s *Containers) createBridge(ctx context.Context, node string, r *shoalv1.C
 	}); err != nil {
 		return nil, err
 	}
-	return s.networks.Create(ctx, nil, c)
+	return s.networks.Create(ctx, c)
 }
 
 // hasRoomFor refuses a further bridge beyond the limits.

@@ -3,7 +3,6 @@ package networks
 
 import (
 	"context"
-	"net/http"
 	"net/netip"
 	"time"
 
@@ -74,7 +73,7 @@ func (s *Networks) CreateNetwork(ctx context.Context, req *shoalv1.CreateNetwork
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.Create(ctx, rpc.Incoming(ctx), c)
+	n, err := s.Create(ctx, c)
 	return &shoalv1.CreateNetworkResponse{Network: n}, err
 }
 
@@ -84,8 +83,8 @@ func (s *Networks) Creation(r *shoalv1.CreateNetworkRequest, id string) (*state.
 	return &state.CreateNetwork{Network: n, HostRoutes: s.hostRoutes(), IPv4: r.GetIpv4(), IPv6: r.GetIpv6(), Engine: r.GetEngine()}, err
 }
 
-// Create proposes a Creation once, also if the call with that header is a repetition.
-func (s *Networks) Create(ctx context.Context, header http.Header, c *state.CreateNetwork) (*shoalv1.Network, error) {
+// Create proposes a Creation once, also if the call is a repetition.
+func (s *Networks) Create(ctx context.Context, c *state.CreateNetwork) (*shoalv1.Network, error) {
 	resolvers := s.Resolvers.All()
 	s.h.Read(func(st *state.State) { st.GuideSubnet(c, resolvers) })
 	n := c.Network

@@ -142,7 +142,7 @@ func (s *Authority) certify(ctx context.Context, n spec.Node, pub crypto.PublicK
 	if err != nil {
 		return n, nil, err
 	}
-	if err := s.mayRenew(n, peer.CallerFrom(ctx)); err != nil {
+	if err := s.mayRenew(n); err != nil {
 		return n, nil, err
 	}
 	root, err := leader.Signer(t)

@@ -76,7 +76,7 @@ func (s *Authority) noteLapses() ([]state.Lapse, error) {
 }
 
 // mayRenew returns why a node gets no new certificate, or nil.
-func (s *Authority) mayRenew(n spec.Node, caller peer.Caller) error {
+func (s *Authority) mayRenew(n spec.Node) error {
 	lapses, err := s.noteLapses()
 	if err != nil {
 		return err

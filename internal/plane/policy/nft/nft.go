@@ -39,7 +39,6 @@ import (
 type Config struct {
 	// Notices tell what changed since it was read. nil: everything is read in every Observe.
 	Notices *nl.Notices
-	IPVS    bool // has no effect: the rules are the same for both data paths
 }
 
 // Dataplane implements policy.Dataplane. It holds no sockets. Its methods may be called from one
