@@ -97,7 +97,7 @@ func Open(ref string) (*Context, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the credential: %w", err)
 	}
-	c, err := ParseCredential(textfile.Decode(b))
+	c, err := ParseCredential(string(b))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ref, err)
 	}
