@@ -144,7 +144,7 @@ func (a *testAgent) doctor() string {
 }
 
 func (a *testAgent) init(change ...func(*shoalv1.InitRequest)) error {
-	r := &shoalv1.InitRequest{DataPathPort: 21789}
+	r := &shoalv1.InitRequest{DataPathPort: 21789, Unencrypted: true}
 	for _, c := range change {
 		c(r)
 	}

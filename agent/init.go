@@ -35,8 +35,12 @@ func (a *localAPI) Init(ctx context.Context, r *shoalv1.InitRequest) (*shoalv1.I
 	if a.identity().Cluster.ID != "" && !a.identity().Solo {
 		return nil, apierr.InCluster(a.identity().Cluster.ID)
 	}
-	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.SubnetSize), DataPathPort: int(r.DataPathPort), Encrypt: r.Encrypt, Mesh: r.GetMesh(),
-		MeshIsolation: spec.IsolationOn, PlainTCP: !r.GetSolo(), Created: time.Now().UnixMilli()}
+	encrypt, err := encrypts(r)
+	if err != nil {
+		return nil, err
+	}
+	cluster := state.Cluster{ID: spec.NewID(), SubnetSize: int(r.GetSubnetSize()), DataPathPort: int(r.GetDataPathPort()), Encrypt: encrypt,
+		Mesh: r.GetMesh(), MeshIsolation: spec.IsolationOn, PlainTCP: !r.GetSolo(), Created: time.Now().UnixMilli()}
 	if cluster.SubnetSize == 0 {
 		cluster.SubnetSize = DefaultSubnetSize
 	}
@@ -77,6 +81,11 @@ func (a *localAPI) Init(ctx context.Context, r *shoalv1.InitRequest) (*shoalv1.I
 	if err := checkPorts(ident); err != nil {
 		return nil, err
 	}
+	if encrypt {
+		if err := a.checkWireGuard(ident.DataPath()); err != nil {
+			return nil, cantInitEncrypted(err)
+		}
+	}
 	if cluster.Mesh {
 		if err := addrs.FitMesh(); err != nil {
 			return nil, apierr.Invalid("%w", err)
@@ -84,7 +93,7 @@ func (a *localAPI) Init(ctx context.Context, r *shoalv1.InitRequest) (*shoalv1.I
 		ident.Number = 1 // of every cluster's first node
 		ident.EnterMesh()
 	}
-	if err := a.clear(ctx); errors.Is(err, errHolds) && !r.GetEncrypt() {
+	if err := a.clear(ctx); errors.Is(err, errHolds) {
 		resp, err := a.openSolo(ctx, ident, r.GetAutolock())
 		return resp, err
 	} else if err != nil {
@@ -141,6 +150,13 @@ func (a *localAPI) Init(ctx context.Context, r *shoalv1.InitRequest) (*shoalv1.I
 		return nil, err
 	}
 	a.setMember(m)
+	if encrypt {
+		if _, err := m.prove(ctx); err != nil {
+			a.setMember(nil)
+			a.abandon(m)
+			return nil, cantInitEncrypted(err)
+		}
+	}
 	m.reports.AwaitKnown(ctx)
 	return initResponse(cluster.ID, m.node(), tr), nil
 }

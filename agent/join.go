@@ -61,6 +61,9 @@ func (a *localAPI) Join(ctx context.Context, req *shoalv1.JoinRequest) (*shoalv1
 		return nil, j.undo(ctx, err)
 	}
 	a.setMember(j.m)
+	if err := a.removeParked(); err != nil {
+		a.log.Warn("can't remove the state that this node had on its own", "error", err)
+	}
 	j.m.reports.AwaitKnown(ctx)
 	joined := api.Node(j.m.node())
 	joined.Message = goesOn
@@ -78,6 +81,7 @@ type join struct {
 	ident  *identity.Identity
 
 	alone    *member // of a node with containers of its own, which runs until the managers have taken these
+	parked   *parked // its hidden cluster from then on
 	creds    *peer.Credentials
 	m        *member
 	managers []string // once they know this node
@@ -147,6 +151,11 @@ func (j *join) run(ctx context.Context) (goesOn string, err error) {
 		if err := j.enterMesh(asking, resp); err != nil {
 			return "", err
 		}
+	} else if j.ident.Cluster.Encrypt {
+		if err := j.a.checkWireGuard(j.ident.DataPath()); err != nil {
+			return "", cantJoinEncrypted(err)
+		}
+		j.m.proven = make(chan struct{})
 	}
 	if err := j.settle(asking, resp); err != nil {
 		return "", err
@@ -164,6 +173,7 @@ func (j *join) ask(ctx context.Context) (*shoalv1.JoinNodeResponse, error) {
 	defer joiner.CloseIdleConnections()
 	node := j.m.node()
 	node.Availability, node.Mesh = cmp.Or(j.req.Availability, node.Availability), j.m.mesh.Offer()
+	node.Encrypts = j.alone != nil && j.a.cfg.WireGuard != nil // its containers are adopted before its first report
 	resp, err := rpc.NewControlClient(joiner, "http://"+j.remote).JoinNode(ctx,
 		&shoalv1.JoinNodeRequest{Node: api.Node(node), Token: j.token.Secret, Csr: csr})
 	if err != nil {
@@ -220,7 +230,8 @@ func (j *join) settle(ctx context.Context, resp *shoalv1.JoinNodeResponse) (err 
 		j.m.assigned.Preset(&with)
 		j.a.setMember(nil)
 		j.alone.stop()
-		if j.alone, err = nil, j.a.removeClusterFiles(); err != nil {
+		j.parked, j.alone = &parked{ident: j.alone.self.Get(), creds: j.alone.creds}, nil
+		if err := j.a.park(j.parked); err != nil {
 			return err
 		}
 	}
@@ -254,12 +265,27 @@ func (j *join) start(ctx context.Context, resp *shoalv1.JoinNodeResponse) (goesO
 		}
 	}
 	j.m.g.Join(peers)
-	if mgr == nil {
-		return "", nil
-	}
 	// Its own socket leads nowhere before it is a member: reports need that.
 	j.a.setMember(j.m)
+	if err := j.prove(ctx); err != nil || mgr == nil {
+		return "", err
+	}
 	return j.m.manager.AwaitVoter(ctx, mgr, j.m.listener.Addr())
+}
+
+// prove waits until encrypted packets pass, if the cluster needs that.
+func (j *join) prove(ctx context.Context) error {
+	if j.m.proven == nil {
+		return nil
+	}
+	warning, err := j.m.prove(ctx)
+	if err != nil {
+		return cantJoinEncrypted(err)
+	}
+	if warning != "" {
+		j.warnings = append(j.warnings, warning)
+	}
+	return nil
 }
 
 // undo leaves the cluster again after a failure, and returns that.
@@ -274,13 +300,17 @@ func (j *join) undo(ctx context.Context, err error) error {
 				err, advice.RemoveLostNode.For(j.m.self.Get().Name), rerr)
 		}
 	}
-	if j.alone != nil {
-		j.m.stop()
-		if rerr := j.m.mesh.Remove(); rerr != nil {
-			j.a.log.Error("can't clean up after a failed join", "error", rerr)
-		}
-	} else {
+	if j.alone == nil && j.parked == nil {
 		j.a.abandon(j.m)
+		return err
+	}
+	j.m.stop()
+	rerr := j.m.mesh.Remove()
+	if j.parked != nil {
+		rerr = errors.Join(rerr, j.a.unpark(context.WithoutCancel(ctx), j.parked))
+	}
+	if rerr != nil {
+		j.a.log.Error("can't clean up after a failed join", "error", rerr)
 	}
 	return err
 }

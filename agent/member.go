@@ -124,6 +124,9 @@ type member struct {
 	plugins    *plugins.Watcher
 	renewal    *renewal.Renewer
 	api        *nodeapi.Server
+
+	// proven is closed when a join has proved that encrypted traffic passes. Tasks wait for that. It is nil otherwise.
+	proven chan struct{}
 }
 
 // newMember opens the control port. Nothing is started but the mesh, which has the node's address.
@@ -212,7 +215,7 @@ func (m *member) start() error {
 	m.directory.TellGossip()
 	m.joinKnown()
 	m.reports.Begin()
-	m.wg.Go(func() { m.tasks.Run(m.ctx, id.NodeID, m.assigned.Latest) })
+	m.wg.Go(m.runTasks)
 	m.wg.Go(func() { m.data.Run(m.ctx, g) })
 	for _, loop := range m.parts.Loops() {
 		m.wg.Go(func() { loop(m.ctx) })

@@ -13,7 +13,7 @@ import (
 // reported returns the parts of the node that its reports describe.
 func (m *member) reported() report.Node {
 	return report.Node{
-		Tasks: m.tasks, Examined: m.images.Examined,
+		Tasks: m.tasks, Examined: func() bool { return m.images.Examined() && !m.encryption.Unproven() },
 		Failed: func() []reconcile.ObjectStatus {
 			return slices.Concat(m.proxy.Failed(), m.data.VIP.Failed(), m.data.Ingress.Failed())
 		},

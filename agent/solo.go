@@ -19,7 +19,7 @@ import (
 // leadWait is how long a node on its own may take to lead its hidden cluster.
 const leadWait = 30 * time.Second
 
-// errHolds is the cause of a refusal: the node has containers or networks of its own.
+// errHolds tells init and join to keep what the node has.
 var errHolds = errors.New("this node has containers or networks of its own")
 
 // clear readies a node that is in no cluster for one. It ends the hidden cluster of a node on its own, unless
@@ -32,13 +32,12 @@ func (a *Agent) clear(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	held, err := solo.Holdings(ctx, m.client)
+	held, err := solo.Holds(ctx, m.client)
 	if err != nil {
 		return err
 	}
-	if held != "" {
-		return apierr.Precondition("%w (%s), which a new cluster with --encrypt can't take over: "+
-			"remove them with the docker command, or all of them with 'shoal leave --force'", errHolds, held)
+	if held {
+		return errHolds
 	}
 	return a.end(ctx, m)
 }
@@ -78,6 +77,11 @@ func (a *Agent) openSolo(ctx context.Context, next *identity.Identity, autolock 
 	}
 	if m, err = a.need(ctx); err != nil {
 		return nil, err
+	}
+	if next.Cluster.Encrypt {
+		if _, err := m.prove(ctx); err != nil {
+			return nil, apierr.Precondition("the cluster was created, but this node can't encrypt: %w", err)
+		}
 	}
 	for {
 		if mgr := m.manager.Current(); mgr != nil && mgr.IsLeader() && mgr.Autolock().Sealed() == autolock {

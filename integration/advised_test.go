@@ -19,7 +19,7 @@ func TestAdvisedSetUp(t *testing.T) {
 	s := own(t, "advised", lab.Options{Nodes: 3, Managers: 1, MTU: 1280})
 	_, vxlan, wireguard := s.tap("", false)
 	p := s.partner()
-	s.ok("node1", "shoal net create --opt encrypted --policy deny --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
+	s.ok("node1", "shoal net create --policy deny --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal address create public %s", held4)
 	s.ok("node1", "shoal address move public node3")
 	s.whoami("web", 2, "--network app --hostname v1 -p public:8080:80 --route http://web.test:80 --allow-from client:80 "+

@@ -133,7 +133,7 @@ func TestUnderAttack(t *testing.T) {
 	if _, err := exec.LookPath("tcpdump"); err != nil {
 		t.Fatal("tcpdump is missing: scripts/setup test installs it")
 	}
-	s := own(t, "attack", lab.Options{Nodes: 4, Managers: 3})
+	s := own(t, "attack", lab.Options{Unencrypted: true, Nodes: 4, Managers: 3})
 	managers := []string{"node1", "node2", "node3"}
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app --constraint node.role==manager")

@@ -41,7 +41,7 @@ const (
 
 func newBrokenLab(t *testing.T, name string) brokenLab {
 	t.Parallel()
-	s := own(t, name, lab.Options{Nodes: 3, Managers: 1})
+	s := own(t, name, lab.Options{Unencrypted: true, Nodes: 3, Managers: 1})
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create back")
 	s.ok("node1", "shoal net create --subnet 10.75.0.0/24 --subnet fd75::/64 both")

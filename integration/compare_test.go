@@ -141,7 +141,7 @@ const (
 )
 
 func newTwin(t *testing.T, prefix, path string) *twin {
-	w := twinOf(own(t, prefix+path[:1], lab.Options{Nodes: 2, AgentArgs: []string{"--fast-path=" + path}}), path)
+	w := twinOf(own(t, prefix+path[:1], lab.Options{Unencrypted: true, Nodes: 2, AgentArgs: []string{"--fast-path=" + path}}), path)
 	for _, n := range w.NodeList {
 		w.deliverInBatches(n, w.outsideNetns())
 	}

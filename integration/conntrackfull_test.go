@@ -15,7 +15,7 @@ func TestFullConntrack(t *testing.T) {
 	if !nltest.HasCards() {
 		t.Skip("changes a limit of the whole machine: runs in make test-kernels")
 	}
-	s := own(t, "full", lab.Options{Nodes: 1})
+	s := own(t, "full", lab.Options{Unencrypted: true, Nodes: 1})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app -p 8080:80")
 	const limit = "/proc/sys/net/netfilter/nf_conntrack_max"

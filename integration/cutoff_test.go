@@ -123,7 +123,7 @@ func testTakenVXLANPort(t *testing.T, s site) {
 // TestSmallIPv6Underlay: TCP over IPv6 works where the kernel can't fragment, and doctor names what doesn't.
 func TestSmallIPv6Underlay(t *testing.T) {
 	t.Parallel()
-	s := own(t, "small", lab.Options{Nodes: 2, Managers: 1, IP: lab.IPv6, MTU: 1280})
+	s := own(t, "small", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, IP: lab.IPv6, MTU: 1280})
 	s.ok("node1", "shoal net create --subnet fd85::/64 six")
 	s.whoami("web", 1, "--network six --constraint node.name==node2 -p 8080:80")
 	const download = "curl -sm 20 -o /dev/null -w %%{size_download} http://%s/bytes/300000"

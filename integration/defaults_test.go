@@ -48,7 +48,7 @@ func TestDefaults(t *testing.T) {
 	if !nltest.HasCards() {
 		t.Skip("needs a guest with virtio-net cards: runs in make test-kernels")
 	}
-	u := usual{site: own(t, "usual", lab.Options{Nodes: 2, IP: lab.Dual}), replicas: map[string]task{}}
+	u := usual{site: own(t, "usual", lab.Options{Unencrypted: true, Nodes: 2, IP: lab.Dual}), replicas: map[string]task{}}
 	u.keepOrder()
 	u.ok("node1", "shoal net create --subnet 10.7.0.0/24 --subnet fd00:7::/64 app")
 	u.whoami("web", 2, "--network app -p 7001:7000 -p 7001:7000/udp -p published=7002,target=7000,nat=true -p published=7002,target=7000,protocol=udp,nat=true -p 9000:9000 -p 9000:9000/udp")

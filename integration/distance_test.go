@@ -17,7 +17,7 @@ import (
 // farLab has three managers with addresses of the mesh, which are routed without it: node1 in one site, and node2 and
 // node3 in another. Each site has one task as a client, and two replicas of web that prefer their zone.
 func farLab(t *testing.T, name string, delay time.Duration) site {
-	s := own(t, name, lab.Options{Nodes: 3, Sites: []lab.Site{
+	s := own(t, name, lab.Options{Unencrypted: true, Nodes: 3, Sites: []lab.Site{
 		{Name: "cloud", Nodes: []string{"node1"}, NAT: lab.NATOpen, Range: netip.MustParsePrefix("240.85.1.0/24")},
 		{Name: "home", Nodes: []string{"node2", "node3"}, NAT: lab.NATOpen, Range: netip.MustParsePrefix("240.85.2.0/24"),
 			Delay: delay, Jitter: delay / 5, Loss: 1},
@@ -112,7 +112,7 @@ func TestLongDistance(t *testing.T) {
 // TestFarSingleWriter: the default lease on a far worker outlasts a repair that cuts the leader off, and a leader's death.
 func TestFarSingleWriter(t *testing.T) {
 	long(t)
-	s := own(t, "farlease", lab.Options{Nodes: 4, Sites: []lab.Site{
+	s := own(t, "farlease", lab.Options{Unencrypted: true, Nodes: 4, Sites: []lab.Site{
 		{Name: "cloud", Nodes: []string{"node2", "node3"}, NAT: lab.NATOpen, Range: netip.MustParsePrefix("240.85.1.0/24")},
 		{Name: "home", Nodes: []string{"node1", "node4"}, NAT: lab.NATOpen, Range: netip.MustParsePrefix("240.85.2.0/24"),
 			Delay: 100 * time.Millisecond, Jitter: 20 * time.Millisecond, Loss: 1},

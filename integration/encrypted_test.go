@@ -23,7 +23,7 @@ import (
 func TestNoWireGuard(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "nowg", lab.Options{Nodes: 1, AgentArgs: []string{"--encryption-port", "0"}})
+	s := own(t, "nowg", lab.Options{Unencrypted: true, Nodes: 1, AgentArgs: []string{"--encryption-port", "0"}})
 	s.ok("node1", "shoal net create --opt encrypted app")
 	s.ok("node1", "shoal svc create -d --name web --network app -- sleep 1d")
 	s.eventually(slow(10*time.Second), func() error {
@@ -97,7 +97,7 @@ func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64)
 // the underlay sees only WireGuard. One network is encrypted from its start, and one later. The second node has
 // WireGuard in userspace, and in the guest the first has the kernel's.
 func TestEncryptedTraffic(t *testing.T) {
-	s := own(t, "wg", lab.Options{Nodes: 2, Managers: 1})
+	s := own(t, "wg", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1})
 	s.Args = append(s.Args, "--wireguard", "userspace")
 	s.restartAgent("node2")
 	s.ok("node1", "shoal net create --opt encrypted app")
@@ -124,7 +124,7 @@ func TestEncryptedTraffic(t *testing.T) {
 // handshakes together, and between distant nodes these cross.
 func TestFirstEncryptedRequests(t *testing.T) {
 	t.Parallel()
-	s := own(t, "shake", lab.Options{Nodes: 3, Sites: []lab.Site{
+	s := own(t, "shake", lab.Options{Unencrypted: true, Nodes: 3, Sites: []lab.Site{
 		{Name: "a", Nodes: []string{"node2"}, NAT: lab.NATOpen, Delay: 20 * time.Millisecond},
 		{Name: "b", Nodes: []string{"node3"}, NAT: lab.NATOpen, Delay: 20 * time.Millisecond},
 	}})

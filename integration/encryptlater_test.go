@@ -84,7 +84,7 @@ func (s site) firstAddr(task, database, name string) string {
 // first meets a firewall, and then loses the leader. No connection is lost, and nothing can be read afterwards.
 func TestEncryptLater(t *testing.T) {
 	t.Parallel()
-	s := casting{own(t, "later", lab.Options{})}
+	s := casting{own(t, "later", lab.Options{Unencrypted: true})}
 	s.ok("node1", "shoal net create --opt multicast --policy deny --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal svc create -q --name client --network app --constraint node.name==node1 -- sleep 1d")
 	s.whoami("web", 1, "--network app --constraint node.name==node2 --allow-from client --allow-from 172.30.0.0/24 -p 9001:9000")
@@ -157,7 +157,7 @@ func TestEncryptClusterLater(t *testing.T) {
 	for _, ip := range []string{lab.IPv4, lab.IPv6} {
 		t.Run(ip, func(t *testing.T) {
 			s := casting{own(t, "alllater", lab.Options{Managers: 1, IP: ip, NoInit: true})}
-			s.ok("node1", "shoal init --advertise-addr %s", s.addrOf("node1"))
+			s.ok("node1", "shoal init --encrypt=false --advertise-addr %s", s.addrOf("node1"))
 			s.must(s.Join(t.Context(), &s.NodeList[1], false))
 			s.ok("node1", "shoal run -d --name c1 --node node1 -- sleep 1d")
 			s.ok("node1", "shoal svc create -q --name web --mode global --constraint node.name!=node1 -- %s/whoami", bin)

@@ -18,7 +18,7 @@ import (
 // onPath runs tests of the shared lab, which has --fast-path auto, in a lab with another value.
 func onPath(t *testing.T, path string, tests map[string]func(*testing.T)) {
 	was := theLab
-	theLab = &sharedLab{options: lab.Options{Name: "fp" + path[:3], AgentArgs: []string{"--fast-path=" + path}}}
+	theLab = &sharedLab{options: lab.Options{Unencrypted: true, Name: "fp" + path[:3], AgentArgs: []string{"--fast-path=" + path}}}
 	defer func() {
 		if err := theLab.remove(); err != nil {
 			t.Error(err)
@@ -125,7 +125,7 @@ func testHostBypass(t *testing.T, s site) {
 func TestBusyNetwork(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "busy", lab.Options{Nodes: 2})
+	s := own(t, "busy", lab.Options{Unencrypted: true, Nodes: 2})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 2, "--network app --constraint node.name==node2")
 	s.ok("node1", "shoal run -d --name c1 --network app -- sleep 1d")

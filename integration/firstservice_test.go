@@ -12,7 +12,7 @@ import (
 // the replica is recalled, and says why.
 func TestFirstHandshakes(t *testing.T) {
 	t.Parallel()
-	s := own(t, "shake", lab.Options{Nodes: 3, Managers: 1})
+	s := own(t, "shake", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1})
 	block := func(node string) {
 		s.ok(node, "nft 'table inet cut { chain in { type filter hook input priority 0; udp dport 7947-7948 drop; };"+
 			" chain out { type filter hook output priority 0; udp dport 7947-7948 drop; }; }'")

@@ -24,7 +24,7 @@ func TestFolding(t *testing.T) {
 	}
 	needFastPath(t)
 	t.Parallel()
-	w := newFoldLab(own(t, "fo", lab.Options{Nodes: 2}))
+	w := newFoldLab(own(t, "fo", lab.Options{Unencrypted: true, Nodes: 2}))
 	w.restartWith("node2", "--wireguard", "userspace")
 	l := w.watch()
 	w.ok("node1", "shoal net update --opt encrypted --timeout %s app", slow(time.Minute))
@@ -51,7 +51,7 @@ func TestFoldingUnderFaults(t *testing.T) {
 	long(t)
 	needFastPath(t)
 	t.Parallel()
-	for name, o := range map[string]lab.Options{"mesh": {Nodes: 2, Mesh: true}, "IPv6": {Nodes: 2, IP: lab.IPv6}} {
+	for name, o := range map[string]lab.Options{"mesh": {Nodes: 2, Mesh: true}, "IPv6": {Nodes: 2, IP: lab.IPv6, Unencrypted: true}} {
 		t.Run(name, func(t *testing.T) {
 			w := newFoldLab(own(t, "ff", o))
 			if !o.Mesh {
@@ -100,7 +100,7 @@ func TestFoldingBesideARelease(t *testing.T) {
 	now, old := filepath.Join(bin, "shoal"), versionstest.Shoal(t, repo)
 	s := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	s.install(old)
-	w := newFoldLab(own(t, "fr", lab.Options{Nodes: 2, Managers: 1, Binary: s.Binary}))
+	w := newFoldLab(own(t, "fr", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, Binary: s.Binary}))
 	w.install(now)
 	w.restart("node2")
 	w.must(w.transfers(w.routes[routeFar], 40, 4, true))

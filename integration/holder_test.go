@@ -199,7 +199,7 @@ func TestAddressLeavesInGoodOrder(t *testing.T) {
 func TestAddressUnderFaults(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := holderLab(t, "faults", lab.Options{})
+	s := holderLab(t, "faults", lab.Options{Unencrypted: true})
 	s.ok("node1", "shoal address create public %s %s", held4, held6)
 	v := s.visit(heldPort4, heldPort6)
 	h := s.soleHolder()

@@ -27,7 +27,7 @@ func (s site) answersAt(url string) {
 func TestSavedRules(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "sv", lab.Options{Nodes: 2, IP: lab.Dual})
+	s := own(t, "sv", lab.Options{Unencrypted: true, Nodes: 2, IP: lab.Dual})
 	w := plainLab{twin: twinOf(s, "auto")}
 	s.ok("node1", "shoal net create --opt multicast later")
 	s.ok("node1", "shoal address create public 172.30.0.100 fd00:172:30::100")
@@ -106,7 +106,7 @@ func TestOutputChain(t *testing.T) {
 func TestTwoAgents(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "ta", lab.Options{Nodes: 1})
+	s := own(t, "ta", lab.Options{Unencrypted: true, Nodes: 1})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app -p 8080:80")
 	const list = "sh -c 'ip -o link | cut -d: -f1,2; ip route'"
@@ -128,8 +128,8 @@ func TestTwoAgents(t *testing.T) {
 		return nil
 	})
 	for _, command := range []string{
-		"init --advertise-addr 172.30.0.1 --data-path-port 4790 --default-addr-pool 10.99.0.0/16", "net create other",
-		"svc create -q --name other --network other -p 8090:80 -- " + bin + "/whoami", "leave --force",
+		"init --encrypt=false --advertise-addr 172.30.0.1 --data-path-port 4790 --default-addr-pool 10.99.0.0/16",
+		"net create other", "svc create -q --name other --network other -p 8090:80 -- " + bin + "/whoami", "leave --force",
 	} {
 		s.ok("node1", "shoal --socket %s %s", socket, command)
 		if strings.HasPrefix(command, "svc") {

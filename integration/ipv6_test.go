@@ -60,8 +60,8 @@ func TestIPv6Only(t *testing.T) {
 	if l := s.inTask("c", "-n 1 -timeout 5s http://[2001:db8::1]/"); l.OK > 0 || l.Errors["network is unreachable"]+l.Errors["no route to host"] != 1 {
 		t.Errorf("a task asks where no way leads: %+v", l)
 	}
-	// VXLAN over IPv6 takes 70 octets of the underlay's 1500.
-	if got := s.ok("node1", "shoal exec c ip link show eth0"); !strings.Contains(got, "mtu 1430") {
+	// WireGuard over IPv6 and VXLAN take 130 octets of the underlay's 1500.
+	if got := s.ok("node1", "shoal exec c ip link show eth0"); !strings.Contains(got, "mtu 1370") {
 		t.Errorf("the link of a task: %s", got)
 	}
 	if err := s.Kill(t.Context(), "node3"); err != nil {

@@ -165,7 +165,7 @@ func (s site) forgedPackets() {
 	a, b := s.task("victim").Attachments[0].Addrs[0], s.task("victim").Attachments[1].Addrs[0]
 	evil, good := s.task("evil").Attachments[0].Addrs[0], s.task("good").Attachments[0].Addrs[0]
 	goodB := s.task("good").Attachments[1].Addrs[0]
-	vni := fmt.Sprint(s.network("b").VNI)
+	vni := fmt.Sprint(s.network("b").WireVNI())
 	var node2 struct{ Number int }
 	var all []struct{ Number int }
 	if err := json.Unmarshal([]byte(s.ok("node1", "shoal node inspect -o json node2")), &all); err != nil || len(all) != 1 {
@@ -215,12 +215,17 @@ func (s site) forgedPackets() {
 	if out, err := s.client("python3", script, "vxlan", vni, mac, under, "4789", goodB, b, "outsider-vxlan"); err != nil {
 		t.Fatalf("vxlan from outside: %v %s", err, out)
 	}
-	until("member-vxlan", func() {
-		s.ok("node1", "python3 %s vxlan %s %s %s 4789 %s %s member-vxlan", script, vni, mac, under, goodB, b)
-	})
+	refused := []string{"stolen-address", "foreign-address", "gateway-address", "stolen-fragment", "task-vxlan", "outsider-vxlan"}
+	member := fmt.Sprintf("python3 %s vxlan %s %s %s 4789 %s %s member-vxlan", script, vni, mac, under, goodB, b)
+	if s.network("b").Encrypted { // only WireGuard leads into the network
+		s.on("node1", words(member)...)
+		refused = append(refused, "member-vxlan")
+	} else {
+		until("member-vxlan", func() { s.ok("node1", "%s", member) })
+	}
 	// What was sent before has long arrived, if it did.
 	until("last", func() { send("evil", "source %s %s last", evil, a) })
-	for _, text := range []string{"stolen-address", "foreign-address", "gateway-address", "stolen-fragment", "task-vxlan", "outsider-vxlan"} {
+	for _, text := range refused {
 		if has(text) {
 			t.Errorf("%s arrives", text)
 		}

@@ -57,7 +57,7 @@ func TestWithRegistry(t *testing.T) {
 
 func TestManagerAndWorker(t *testing.T) {
 	t.Parallel()
-	run := inTurns(t, "pair", lab.Options{Nodes: 2})
+	run := inTurns(t, "pair", lab.Options{Unencrypted: true, Nodes: 2})
 	run("HostBypass", testHostBypass)
 	run("RemoteWays", testRemoteWays)
 	run("Restart", testRestart)
@@ -74,7 +74,7 @@ func TestManagerAndWorkerForRaces(t *testing.T) {
 }
 
 func TestManagerAndTwoWorkers(t *testing.T) {
-	run := inTurns(t, "trio", lab.Options{Nodes: 3, Managers: 1})
+	run := inTurns(t, "trio", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1})
 	run("BalancingInSockets", testBalancingInSockets)
 	run("CutOffNode", testCutOffNode)
 	run("TakenVXLANPort", testTakenVXLANPort)

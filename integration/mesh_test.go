@@ -194,7 +194,7 @@ func TestMesh(t *testing.T) {
 // Its managers have autolock, and must stay unlocked.
 func TestIntoTheMesh(t *testing.T) {
 	s := own(t, "tomesh", lab.Options{Nodes: 5, NoInit: true, Sites: []lab.Site{{Name: "home", Nodes: []string{"node5"}}}})
-	s.ok("node1", "shoal init --autolock --advertise-addr %s", s.addrOf("node1"))
+	s.ok("node1", "shoal init --encrypt=false --autolock --advertise-addr %s", s.addrOf("node1"))
 	for i := 1; i < 4; i++ {
 		if err := s.Join(t.Context(), &s.NodeList[i], i < 3); err != nil {
 			t.Fatal(err)

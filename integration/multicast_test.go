@@ -113,7 +113,7 @@ func (s casting) says(want, line string) {
 
 func TestMulticast(t *testing.T) {
 	t.Parallel()
-	s := casting{own(t, "mcast", lab.Options{Nodes: 3, Managers: 1})}
+	s := casting{own(t, "mcast", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1})}
 	s.ok("node1", "shoal net create --opt multicast --opt multicast-rate=500 --opt encrypted=%t "+
 		"--subnet 10.9.0.0/24 --subnet fd00:9::/64 app", inVM)
 	s.ok("node1", "shoal net create --opt multicast --subnet 10.8.0.0/24 --subnet fd00:8::/64 other")
@@ -286,7 +286,7 @@ func (s casting) guards() {
 func TestAvahi(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := casting{own(t, "avahi", lab.Options{Nodes: 2, Managers: 1})}
+	s := casting{own(t, "avahi", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1})}
 	s.ok("node1", "shoal net create --opt multicast --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal run -d --name printer --node node1 --network app -- sleep 1d")
 	s.ok("node1", "shoal run -d --name laptop --node node2 --network app -- sleep 1d")

@@ -69,7 +69,8 @@ func atLeast(n, want int) error {
 
 func newNarrowLab(t *testing.T) narrowLab {
 	prefix := nltest.Prefix(t, "nh")
-	w := narrowLab{twinOf(own(t, "nh", lab.Options{Nodes: 2, Cards: lab.CardsCloud}), "auto"), prefix + "hop", prefix + "far"}
+	s := own(t, "nh", lab.Options{Unencrypted: true, Nodes: 2, Cards: lab.CardsCloud})
+	w := narrowLab{twinOf(s, "auto"), prefix + "hop", prefix + "far"}
 	nltest.Add(t, w.hop)
 	nltest.Add(t, w.far)
 	const router = "sysctl -q net.ipv4.ip_forward=1 net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0"

@@ -24,7 +24,7 @@ func (s site) spoil(match string, nodes ...string) (mend func()) {
 // TestBrokenOffload: a node avoids an offload that loses packets, and doctor and trace name a card that loses all TCP.
 func TestBrokenOffload(t *testing.T) {
 	t.Parallel()
-	s := own(t, "cards", lab.Options{Nodes: 2, Managers: 1, Cards: lab.CardsVeth})
+	s := own(t, "cards", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, Cards: lab.CardsVeth})
 	const size = "20000000"
 	download := func(when string) {
 		t.Helper()

@@ -19,7 +19,7 @@ func (s site) switchRun(args ...string) {
 	}
 }
 
-// testAPathThatIsDead: of two nodes only what VXLAN carries is lost, in one direction.
+// testAPathThatIsDead: of two nodes only what WireGuard carries is lost, in one direction.
 // Both live, by all else. Requests go where they can, and doctor names the two; and
 // so it is when one of them has a smaller MTU.
 func testAPathThatIsDead(t *testing.T, s site) {
@@ -45,12 +45,12 @@ func testAPathThatIsDead(t *testing.T, s site) {
 	ask("before", 3)
 	s.switchRun("nft", "add table bridge pathtest")
 	s.switchRun("nft", "add chain bridge pathtest f { type filter hook forward priority 0; }")
-	s.switchRun("nft", fmt.Sprintf("add rule bridge pathtest f ip saddr %s ip daddr %s udp dport 4789 drop", s.addrOf("node2"), s.addrOf("node3")))
+	s.switchRun("nft", fmt.Sprintf("add rule bridge pathtest f ip saddr %s ip daddr %s udp dport 7947-7948 drop", s.addrOf("node2"), s.addrOf("node3")))
 	t0 := time.Now()
 	for n, other := range map[string]string{"node2": "node3", "node3": "node2"} {
 		s.eventually(slow(15*time.Second), func() error {
 			r := s.on(n, "shoal", "doctor")
-			if r.code != 1 || !strings.Contains(r.out, other) || !strings.Contains(r.out, "4789/udp") {
+			if r.code != 1 || !strings.Contains(r.out, other) || !strings.Contains(r.out, "7947-7948/udp") {
 				return fmt.Errorf("doctor on %s, exit status %d:\n%s", n, r.code, r.out)
 			}
 			return nil
@@ -61,7 +61,7 @@ func testAPathThatIsDead(t *testing.T, s site) {
 		out := s.ok("node1", "shoal node ls")
 		for n, other := range map[string]string{"node2": "node3", "node3": "node2"} {
 			if !slices.ContainsFunc(strings.Split(out, "\n"), func(l string) bool {
-				return strings.Contains(l, n) && strings.Contains(l, "no data path to "+other) && strings.Contains(l, "open 4789/udp")
+				return strings.Contains(l, n) && strings.Contains(l, "no data path to "+other) && strings.Contains(l, "open 7947-7948/udp")
 			}) {
 				return fmt.Errorf("node ls:\n%s", out)
 			}
@@ -93,7 +93,7 @@ func testAPathThatIsDead(t *testing.T, s site) {
 	s.eventually(slow(10*time.Second), func() error {
 		for _, n := range []string{"node1", "node3"} {
 			ovns := s.ovns(n, "app")
-			if out := s.ok(n, "ip netns exec %s ip route", ovns); !strings.Contains(out, "mtu lock 1250") {
+			if out := s.ok(n, "ip netns exec %s ip route", ovns); !strings.Contains(out, "mtu lock 1190") {
 				return fmt.Errorf("routes on %s:\n%s", n, out)
 			}
 		}

@@ -68,7 +68,7 @@ func TestPlainTCPOverIPv6(t *testing.T) {
 	long(t)
 	needFastPath(t)
 	t.Parallel()
-	w := plainLab{twin: twinOf(own(t, "p6", lab.Options{Nodes: 2, IP: lab.IPv6}), "auto")}
+	w := plainLab{twin: twinOf(own(t, "p6", lab.Options{Unencrypted: true, Nodes: 2, IP: lab.IPv6}), "auto")}
 	w.router = w.outsideNetns()
 	w.shell(w.router, "nft 'table bridge site { "+plainCounters+" }'")
 	w.counters = "bridge site"
@@ -92,7 +92,8 @@ const plainCounters = `counter tunnel {}; counter plain {}; counter refused {};
 	chain count { type filter hook forward priority 10; udp dport 4789 counter name tunnel; tcp dport 4789 counter name plain; tcp sport 4789 counter name plain; };`
 
 func newPlainLab(t *testing.T, name string) plainLab {
-	s := own(t, name, lab.Options{Nodes: 2, Sites: []lab.Site{{Name: "far", Nodes: []string{"node2"}, NAT: lab.NATOpen}}})
+	s := own(t, name, lab.Options{Unencrypted: true, Nodes: 2,
+		Sites: []lab.Site{{Name: "far", Nodes: []string{"node2"}, NAT: lab.NATOpen}}})
 	w := plainLab{twinOf(s, "auto"), s.Sites[0].Netns, "ip site"}
 	w.shell(w.router, fmt.Sprintf(`nft 'table ip site { %s
 		chain strict { ct state invalid tcp flags & rst == 0 counter name refused; ct state invalid drop; };

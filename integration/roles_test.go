@@ -34,7 +34,7 @@ func TestEveryCommandInEveryRole(t *testing.T) {
 	long(t)
 	t.Parallel()
 	busybox := needContainers(t, "docker", "script")
-	s := own(t, "roles", lab.Options{Nodes: 2, Managers: 1, Containers: true})
+	s := own(t, "roles", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, Containers: true})
 	s.loadBox("node1", "node2")
 	viewer, team := s.invite("vera", "--role view"), s.invite("shop-team", "--role deploy --stack shop")
 	admin := s.invite("ada", "--role admin")

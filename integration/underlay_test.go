@@ -22,7 +22,7 @@ func testAddressOnLoopback(t *testing.T, s site) {
 	for _, n := range nodes[:2] {
 		s.ok(n, "sh -ec 'ip addr add %[1]s/32 dev lo; ip addr del %[1]s/24 dev eth0; ip route add %[2]s dev eth0 src %[1]s'", s.addrOf(n), lab.Underlay)
 	}
-	s.ok("node1", "shoal init --advertise-addr lo")
+	s.ok("node1", "shoal init --encrypt=false --advertise-addr lo")
 	s.ok("node2", "shoal join --advertise-addr lo --token %s %s", s.ok("node1", "shoal token show -q worker"), s.addrOf("node1"))
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --constraint node.name==node2")

@@ -35,7 +35,8 @@ func TestWireGuardProcess(t *testing.T) {
 	now := filepath.Join(bin, "shoal")
 	first := site{t, &lab.Lab{Binary: filepath.Join(t.TempDir(), "shoal")}}
 	first.install(now)
-	s := casting{own(t, "wgproc", lab.Options{Nodes: 2, Binary: first.Binary, AgentArgs: []string{"--wireguard", "userspace"}})}
+	s := casting{own(t, "wgproc", lab.Options{Unencrypted: true, Nodes: 2, Binary: first.Binary,
+		AgentArgs: []string{"--wireguard", "userspace"}})}
 	plain, vxlan, _ := s.tap(overheard, false)
 	s.ok("node1", "shoal net create --opt encrypted app")
 	s.ok("node1", "shoal run -d --name server --node node2 --network app -- %s/whoami", bin)

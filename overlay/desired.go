@@ -98,6 +98,9 @@ func (n *network) gateway(v6 bool) netip.Addr {
 func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network, entered bool) *network {
 	n := &network{Network: sn, ns: spec.OverlayNetns(v.Instance, sn), mtu: sn.MTU, less: sn.Overhead(v.Underlay.Addr) - s.Overhead, here: map[netip.Addr]bool{},
 		hostIf: ifName(HostPrefix, sn.ID), entered: entered}
+	if outgrows(v, self, sn) {
+		n.mtu = 0
+	}
 	n.hasV6, n.multicast = n.Has6(), sn.MulticastRate() > 0
 	out := !n.Internal && len(n.Subnets) > 0
 	s.Owners[n.ns] = objects.Owner{Kind: objects.Network, ID: n.ID, Name: n.Name}
@@ -381,9 +384,10 @@ func (s *State) probes(v *spec.View, self spec.Peer, network spec.Network, owner
 }
 
 // hasOverlay tells whether any network of a View is on other nodes, too. It stays true while a path is blocked, so that
-// a node without tasks finds out when it can have some again.
+// a node without tasks finds out when it can have some again. In an encrypted cluster it is always true, because new nodes
+// need answers to their probes.
 func hasOverlay(v *spec.View) bool {
-	return slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge }) ||
+	return v.ProbeNetwork().Encrypted || slices.ContainsFunc(v.Networks, func(n spec.Network) bool { return n.Driver != spec.DriverBridge }) ||
 		slices.ContainsFunc(v.Peers, func(p spec.Peer) bool { return p.Dark })
 }
 

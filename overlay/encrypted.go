@@ -191,6 +191,13 @@ func source(v *spec.View, n spec.Network) netip.Addr {
 	return netip.Addr{}
 }
 
+// outgrows reports whether a network's own MTU fits the underlay only without WireGuard. Its devices then get the default,
+// so that no connection depends on ICMP.
+func outgrows(v *spec.View, self spec.Peer, n spec.Network) bool {
+	at := v.Underlay.Addr
+	return n.UsesWireGuard() && n.MTU > self.MTU-n.Overhead(at) && n.MTU <= self.MTU-spec.VXLANOverhead(at)
+}
+
 // Keys returns the public keys of the devices that were observed, as a node announces them.
 func (s State) Keys() []spec.EncryptionKey { return s.PublicKeys.Keys() }
 

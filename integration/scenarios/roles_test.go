@@ -51,7 +51,8 @@ func TestEveryCommandInEveryRole(t *testing.T) {
 		}
 	}
 	public := &sim.Switch{}
-	w, err := world.Simulate(t.Context(), 2, 1, func(m *sim.Machine) { m.Switch, m.Gossip = public, gossip.Tuning{}.SlowProbes(20) })
+	w, err := world.SimulateUnencrypted(t.Context(), 2, 1,
+		func(m *sim.Machine) { m.Switch, m.Gossip = public, gossip.Tuning{}.SlowProbes(20) })
 	must(err)
 	defer func() { must(w.Close()) }()
 	box, err := w.Image("1")

@@ -87,6 +87,8 @@ type Options struct {
 	Sites []Site
 	// Mesh creates a cluster with the mesh. Only node1 is told which address to advertise.
 	Mesh bool
+	// Unencrypted creates the cluster with --encrypt=false. With Mesh it has no effect.
+	Unencrypted bool
 	// Cards is what the nodes' veth devices behave like: CardsVeth, CardsVirtio or CardsCloud; CardsVeth. The devices of a Cable
 	// stay as they are.
 	Cards string
@@ -379,6 +381,8 @@ func Up(ctx context.Context, o Options) (_ *Lab, err error) {
 	args := []string{l.Binary, "init"}
 	if l.Mesh {
 		args = append(args, "--mesh")
+	} else if o.Unencrypted {
+		args = append(args, "--encrypt=false")
 	}
 	args = append(args, l.advertise(&l.NodeList[0])...)
 	l.say("node1: shoal %s", strings.Join(args[1:], " "))

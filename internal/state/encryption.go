@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -27,7 +28,7 @@ func (s *State) encrypt(n *spec.Network) error {
 	case asked && n.Driver == spec.DriverBridge:
 		return fmt.Errorf("driver %s is for one node, so there is nothing to encrypt: omit the option %s", n.Driver, spec.OptEncrypted)
 	case n.Driver == spec.DriverBridge || n.OnLAN() || !s.cluster.Encrypt && all == "":
-	case given && !asked:
+	case given && !asked && s.rules < levels.V1_2: // since then, the cluster's setting wins
 		return errors.New("this cluster encrypts all networks ('shoal init --encrypt')")
 	case !asked && all == spec.EncryptAccept: // it isn't known yet whether WireGuard works
 		n.Encrypting, n.Converted = all, true
@@ -45,6 +46,18 @@ func (s *State) beginEncryption(now int64) {
 		}
 		s.trust, s.changed = t, s.index
 	}
+}
+
+// encryptAlone encrypts a cluster of one node, with the networks that it has. No packet crosses nodes yet, so that takes
+// no steps.
+func (s *State) encryptAlone(now int64) {
+	s.cluster.Encrypt = true
+	for _, w := range s.networks {
+		if w.Driver == spec.DriverOverlay && !w.Encrypted {
+			w.Encrypted, w.Encrypting, w.Version = true, "", s.index
+		}
+	}
+	s.beginEncryption(now)
 }
 
 // Encryption tells which keys encrypted networks use.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -58,7 +59,7 @@ func TestEncryptedPlacement(t *testing.T) {
 	}
 }
 
-// TestEncryptAll: with init --encrypt every overlay network is encrypted, and none can be without.
+// TestEncryptAll: by default every overlay network is encrypted, and none can be without.
 func TestEncryptAll(t *testing.T) {
 	c := newCluster(t)
 	c.s.cluster.Encrypt = true
@@ -66,8 +67,13 @@ func TestEncryptAll(t *testing.T) {
 		t.Errorf("%+v", n)
 	}
 	plain := spec.Network{ID: c.id("net"), Name: "plain", Options: map[string]string{spec.OptEncrypted: "false"}}
+	c.s.rules = levels.V1_2
+	if err := c.s.encrypt(&plain); err != nil || !plain.Encrypted {
+		t.Errorf("%v %+v", err, plain)
+	}
+	c.s.rules = levels.V1_2 - 1
 	if err := c.s.encrypt(&plain); err == nil || !strings.Contains(err.Error(), "encrypts all") {
-		t.Errorf("%v", err)
+		t.Errorf("an older log: %v", err)
 	}
 	bridge := spec.Network{Driver: spec.DriverBridge}
 	if err := c.s.encrypt(&bridge); err != nil || bridge.Encrypted {

@@ -47,8 +47,8 @@ func lansAmong(networks map[string]*network, as []spec.NetworkAttachment) (out [
 	return out
 }
 
-// checkNew checks a new network.
-func (l lans) checkNew(n spec.Network, c *CreateNetwork) error {
+// checkNew checks a new network by the rules of a feature level.
+func (l lans) checkNew(n spec.Network, c *CreateNetwork, rules int) error {
 	cluster, _ := l.env.Cluster()
 	_, given, _ := spec.ParseEncrypted(n.Options)
 	switch {
@@ -56,7 +56,7 @@ func (l lans) checkNew(n spec.Network, c *CreateNetwork) error {
 		return fmt.Errorf("driver %s needs the subnet of the LAN: give --subnet, and --ip-range for the tasks' part of it", n.Driver)
 	case c.IPv6 && !n.Has6() && !n.SLAAC():
 		return errors.New("IPv6 needs the LAN's prefix or its router: give a further --subnet, or --opt " + spec.OptSLAAC)
-	case cluster.Encrypt && !given:
+	case cluster.Encrypt && !given && rules < levels.V1_2:
 		return fmt.Errorf("this cluster encrypts all networks, and packets on the LAN can't be: confirm that with --opt %s=false",
 			spec.OptEncrypted)
 	}

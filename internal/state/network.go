@@ -117,7 +117,7 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	var taken []ipam.Block
 	var err error
 	if n.OnLAN() {
-		taken, err = s.lans.blocks(), cmp.Or(s.lans.checkNew(n, c), s.lans.checkShared(n))
+		taken, err = s.lans.blocks(), cmp.Or(s.lans.checkNew(n, c, s.rules), s.lans.checkShared(n))
 	} else {
 		taken, err = s.blocks(c.HostRoutes), spec.ValidateOptions(n.Options)
 	}

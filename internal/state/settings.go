@@ -83,7 +83,7 @@ func (s *State) updateCluster(c *UpdateCluster) Result {
 // OpenCluster turns the state that a node has kept for its own containers into a cluster that others can join. It
 // sets what init would have set. Existing networks keep their subnets.
 type OpenCluster struct {
-	Cluster Cluster   `json:"cluster,omitzero" level:"10"` // only its pools, subnet size, data path port, mesh and plain TCP count
+	Cluster Cluster   `json:"cluster,omitzero" level:"10"` // only its pools, subnet size, data path port, mesh, plain TCP and encryption count
 	Node    spec.Node `json:"node,omitzero" level:"10"`    // the only one; its addresses and ports count
 }
 
@@ -105,6 +105,9 @@ func (s *State) openCluster(c *OpenCluster) Result {
 		}
 	}
 	s.cluster, s.lastSubnet, s.changed = &next, netip.Prefix{}, s.index
+	if c.Cluster.Encrypt {
+		s.encryptAlone(next.Created)
+	}
 	node := n.Node
 	node.Addr, node.ListenAddr, node.DataPathAddr = c.Node.Addr, c.Node.ListenAddr, c.Node.DataPathAddr
 	node.ControlPort, node.GossipPort = c.Node.ControlPort, c.Node.GossipPort

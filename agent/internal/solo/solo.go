@@ -80,18 +80,8 @@ func isBridge(n *shoalv1.Network) bool {
 	return spec.IsNodeBridge(n.GetName(), n.GetNode())
 }
 
-// Holdings names the containers and networks that a node on its own has; "" if it has none.
-func Holdings(ctx context.Context, own rpc.ControlClient) (string, error) {
+// Holds reports whether the node has containers or networks of its own.
+func Holds(ctx context.Context, own rpc.ControlClient) (bool, error) {
 	tasks, nets, err := holdings(ctx, own)
-	var names []string
-	for _, t := range tasks {
-		names = append(names, "container "+t.GetName())
-	}
-	for _, n := range slices.DeleteFunc(nets, isBridge) {
-		names = append(names, "network "+n.GetName())
-	}
-	if len(names) == 0 {
-		return "", err
-	}
-	return spec.Few(names), nil
+	return len(tasks)+len(slices.DeleteFunc(nets, isBridge)) > 0, err
 }

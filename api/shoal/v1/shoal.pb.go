@@ -19,12 +19,11 @@
 package shoalv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -25494,7 +25493,8 @@ type InitRequest struct {
 	ForceNewCluster bool                   `protobuf:"varint,6,opt,name=force_new_cluster,json=forceNewCluster,proto3" json:"force_new_cluster,omitempty"` // alone: make this manager's cluster anew, without the other managers
 	ListenAddr      string                 `protobuf:"bytes,20,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"`                  // address or interface for the control and gossip ports; empty: the advertised one, or the default route's
 	DataPathAddr    string                 `protobuf:"bytes,21,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`          // address or interface for VXLAN; empty: the same
-	Encrypt         bool                   `protobuf:"varint,30,opt,name=encrypt,proto3" json:"encrypt,omitempty"`                                         // all overlay networks
+	Encrypt         bool                   `protobuf:"varint,30,opt,name=encrypt,proto3" json:"encrypt,omitempty"`                                         // all overlay networks; that is the default since 1.2.0
+	Unencrypted     bool                   `protobuf:"varint,300,opt,name=unencrypted,proto3" json:"unencrypted,omitempty"`                                // the network between the nodes is trusted: encrypt only the networks that ask for it
 	// Alone: the node stays in no cluster, and gets ready to keep containers and networks of its own. A later
 	// Init takes these into the new cluster.
 	Solo          bool  `protobuf:"varint,31,opt,name=solo,proto3" json:"solo,omitempty"`
@@ -25593,6 +25593,13 @@ func (x *InitRequest) GetDataPathAddr() string {
 func (x *InitRequest) GetEncrypt() bool {
 	if x != nil {
 		return x.Encrypt
+	}
+	return false
+}
+
+func (x *InitRequest) GetUnencrypted() bool {
+	if x != nil {
+		return x.Unencrypted
 	}
 	return false
 }
@@ -31635,7 +31642,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06kernel\x18\x02 \x01(\tR\x06kernel\x12\x12\n" +
 	"\x04arch\x18\x03 \x01(\tR\x04arch\x12\x12\n" +
 	"\x04cpus\x18\x04 \x01(\x05R\x04cpus\x12\x16\n" +
-	"\x06memory\x18\x05 \x01(\x03R\x06memory\"\x95\x03\n" +
+	"\x06memory\x18\x05 \x01(\x03R\x06memory\"\xb8\x03\n" +
 	"\vInitRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12#\n" +
 	"\raddress_pools\x18\x02 \x03(\tR\faddressPools\x12\x1f\n" +
@@ -31647,7 +31654,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vlisten_addr\x18\x14 \x01(\tR\n" +
 	"listenAddr\x12$\n" +
 	"\x0edata_path_addr\x18\x15 \x01(\tR\fdataPathAddr\x12\x18\n" +
-	"\aencrypt\x18\x1e \x01(\bR\aencrypt\x12\x12\n" +
+	"\aencrypt\x18\x1e \x01(\bR\aencrypt\x12!\n" +
+	"\vunencrypted\x18\xac\x02 \x01(\bR\vunencrypted\x12\x12\n" +
 	"\x04solo\x18\x1f \x01(\bR\x04solo\x12!\n" +
 	"\fcontrol_port\x18  \x01(\x05R\vcontrolPort\x12\x13\n" +
 	"\x04mesh\x18\x8c\x01 \x01(\bR\x04mesh\"\xf5\x01\n" +

@@ -41,6 +41,7 @@ type verb struct {
 
 var verbs = map[string]verb{
 	"cluster":     {usage: "NODES [MANAGERS] [PROBE-FACTOR]", run: (*scenario).cluster},
+	"unencrypted": {usage: "NODES [MANAGERS] [PROBE-FACTOR]", run: (*scenario).unencrypted},
 	"on":          {usage: "NODE", run: (*scenario).on},
 	"as":          {usage: "USER", run: (*scenario).as},
 	"user":        {usage: "NAME [FLAG...]", run: (*scenario).user},
@@ -92,8 +93,8 @@ func Params(ctx context.Context, dir string) testscript.Params {
 			case len(args) < most-strings.Count(v.usage, "["), len(args) > most && !strings.Contains(v.usage, "..."),
 				neg && v.negated == nil:
 				s.Fatalf("usage: %s %s", name, v.usage)
-			case (s.world == nil) != (name == "cluster"):
-				s.Fatalf("a scenario starts with its only 'cluster'")
+			case (s.world == nil) != (name == "cluster" || name == "unencrypted"):
+				s.Fatalf("a scenario starts with its only 'cluster' or 'unencrypted'")
 			case v.negated != nil:
 				v.negated(s, neg, args)
 			default:
@@ -124,11 +125,14 @@ func (s *scenario) named(node string) *world.Node {
 	return n
 }
 
-func (s *scenario) cluster(args []string) {
+func (s *scenario) cluster(args []string)     { s.begin(args, world.Simulate) }
+func (s *scenario) unencrypted(args []string) { s.begin(args, world.SimulateUnencrypted) }
+
+func (s *scenario) begin(args []string, simulate func(context.Context, int, int, ...func(*sim.Machine)) (*world.World, error)) {
 	// By default the probes are so slow that a busy process isn't taken for a dead node.
 	args = append(args, []string{"1", "20"}[len(args)-1:]...)
 	timers := gossip.Tuning{}.SlowProbes(s.number(args[2]))
-	w, err := world.Simulate(s.ctx, s.number(args[0]), s.number(args[1]), func(m *sim.Machine) {
+	w, err := simulate(s.ctx, s.number(args[0]), s.number(args[1]), func(m *sim.Machine) {
 		m.Gossip, m.Seed, s.machines = timers, s.Getenv("WORK"), append(s.machines, m)
 	})
 	s.Check(err)

@@ -28,7 +28,7 @@ var appProgram = sync.OnceValues(func() ([]byte, error) {
 	return os.ReadFile(filepath.Join(memory, "app"))
 })
 
-// Lab starts managers with the real kernel and containerd. It needs root. They reach no registry.
+// Lab starts the managers of an unencrypted cluster with the real kernel and containerd. It needs root. They reach no registry.
 func Lab(ctx context.Context, nodes int) (*World, error) { return ReleaseLab(ctx, nodes, "") }
 
 // ReleaseLab is Lab with another program than today's, unless that is empty.
@@ -51,7 +51,7 @@ func ReleaseLab(ctx context.Context, nodes int, program string) (_ *World, err e
 		return nil, err
 	}
 	options := lab.Options{Name: name, Nodes: nodes, Managers: nodes, Containers: true, Cards: lab.CardsVirtio,
-		Binary: filepath.Join(cmp.Or(w.binaries, binaries), "shoal")}
+		Binary: filepath.Join(cmp.Or(w.binaries, binaries), "shoal"), Unencrypted: true}
 	if program == "" && lab.CanHaveDisks() == nil {
 		options.DiskBytes = diskBytes
 	}

@@ -21,7 +21,19 @@ var worlds atomic.Uint32
 
 // Simulate starts machines whose agents run in this process. The first of them become managers, and the others
 // workers. With no managers, the machines are in no cluster.
-func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machine)) (_ *World, err error) {
+func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machine)) (*World, error) {
+	return simulate(ctx, nodes, managers, &shoalv1.InitRequest{}, append(equip, WithWireGuard))
+}
+
+// SimulateUnencrypted is Simulate with --encrypt=false. Its machines have WireGuard only if they are equipped with it.
+func SimulateUnencrypted(ctx context.Context, nodes, managers int, equip ...func(*sim.Machine)) (*World, error) {
+	return simulate(ctx, nodes, managers, &shoalv1.InitRequest{Unencrypted: true}, equip)
+}
+
+// WithWireGuard equips a machine with WireGuard.
+func WithWireGuard(m *sim.Machine) { m.WireGuard.Store(true) }
+
+func simulate(ctx context.Context, nodes, managers int, cluster *shoalv1.InitRequest, equip []func(*sim.Machine)) (_ *World, err error) {
 	w := &World{Registry: &sim.Registry{}, program: []byte("simulated")}
 	if w.Dir, err = os.MkdirTemp(memory, "w"); err != nil {
 		return nil, err
@@ -81,7 +93,7 @@ func Simulate(ctx context.Context, nodes, managers int, equip ...func(*sim.Machi
 		return w, nil
 	}
 	first := w.Nodes[0]
-	if _, err := first.API.Local.Init(ctx, &shoalv1.InitRequest{}); err != nil {
+	if _, err := first.API.Local.Init(ctx, cluster); err != nil {
 		return nil, err
 	}
 	for i, n := range w.Nodes[1:] {

@@ -137,7 +137,7 @@ func networkDifferences(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest)
 	differ("icc", spec.Network{Options: is.Options}.ICC(), spec.Network{Options: want.Options}.ICC())
 	// A cluster may encrypt all networks, whether they ask for it or not.
 	asked, _, _ := spec.ParseEncrypted(is.Options)
-	if encrypted, given, _ := spec.ParseEncrypted(want.Options); (given || asked) && !encrypts(is, want) {
+	if encrypted, _, _ := spec.ParseEncrypted(want.Options); (encrypted || asked) && !encrypts(is, want) {
 		differ("encrypted", is.Encrypted, encrypted)
 	}
 	if !want.Unattachable {

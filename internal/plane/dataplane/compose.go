@@ -50,6 +50,7 @@ type managers struct {
 	agents   []netip.AddrPort
 	labels   spec.NodeLabels
 	partners []*spec.Node
+	provers  []*spec.Node
 	entries  []string
 }
 
@@ -68,6 +69,7 @@ func (k *managers) take(in inputs, present map[string]bool) {
 	}
 	was := *k
 	*k = managers{of: a, present: present, agents: slices.Clip(k.agents), partners: a.Partners(in.self)}
+	k.provers = provers(in, k.partners)
 	for _, n := range a.Networks {
 		if present[n.ID] && n.OnLAN() {
 			k.lans = append(k.lans, n)
@@ -187,7 +189,7 @@ func compose(in inputs) *spec.View {
 		}
 	}
 	if in.gossip != nil {
-		v.Peers = peers(in, k.partners)
+		v.Peers = withProvers(peers(in, k.partners), k.provers)
 		cmp.Or(in.heard, &heard{}).take(v, in, present)
 	}
 	// A task's namespace gets its interfaces only when all its networks are known.
@@ -243,10 +245,7 @@ func peers(in inputs, partners []*spec.Node) []spec.Peer {
 	out := slices.Grow([]spec.Peer(nil), len(partners))
 	if in.assigned != nil {
 		for _, n := range partners {
-			p := spec.Peer{ID: n.ID, Name: n.Name, Number: n.Number, Addr: n.Addr, Liveness: spec.PeerDead, ControlPort: n.ControlPort, GossipPort: n.GossipPort, Keys: spec.ToPeerKeys(n.EncryptionKeys)}
-			if n.DataPathAddr.IsValid() {
-				p.Addr = n.DataPathAddr
-			}
+			p := peerOf(n)
 			if h, ok := heard[n.ID]; ok {
 				p.Liveness, p.MTU, p.Answers, p.Away, p.Silent = h.Liveness, h.MTU, h.Answers, h.Away, h.Silent
 			}
@@ -257,4 +256,14 @@ func peers(in inputs, partners []*spec.Node) []spec.Peer {
 		out = append(out, h)
 	}
 	return out
+}
+
+// peerOf returns a node that gossip hasn't heard from.
+func peerOf(n *spec.Node) spec.Peer {
+	p := spec.Peer{ID: n.ID, Name: n.Name, Number: n.Number, Addr: n.Addr, Liveness: spec.PeerDead,
+		ControlPort: n.ControlPort, GossipPort: n.GossipPort, Keys: spec.ToPeerKeys(n.EncryptionKeys)}
+	if n.DataPathAddr.IsValid() {
+		p.Addr = n.DataPathAddr
+	}
+	return p
 }

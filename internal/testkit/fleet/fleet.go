@@ -105,12 +105,12 @@ type Heard = agent.Heard
 // Heard returns how much the node has heard of the cluster.
 func (n *Node) Heard() Heard { return n.agent.Heard() }
 
-// Init makes a cluster of the node.
+// Init makes an unencrypted cluster of the node.
 func (n *Node) Init(ctx context.Context) error {
 	if err := n.answers(ctx); err != nil {
 		return err
 	}
-	_, err := n.Local.Init(ctx, &shoalv1.InitRequest{})
+	_, err := n.Local.Init(ctx, &shoalv1.InitRequest{Unencrypted: true})
 	return err
 }
 

@@ -84,7 +84,7 @@ func (a *apps) startLab(in *bench, meshed bool) error {
 	say("lab up (%s)", in.lab)
 	in.cards = lab.CardsCloud
 	l, err := lab.Up(context.Background(), lab.Options{Name: in.lab, Nodes: 2, Managers: 1, Binary: filepath.Join(a.bin, "shoal"),
-		DataPath: a.dataPath, Cards: in.cards, Mesh: meshed, AgentArgs: []string{"--fast-path", a.fastPath}})
+		Unencrypted: true, DataPath: a.dataPath, Cards: in.cards, Mesh: meshed, AgentArgs: []string{"--fast-path", a.fastPath}})
 	if err == nil {
 		a.labs = append(a.labs, l)
 	}

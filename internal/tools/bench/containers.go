@@ -38,7 +38,7 @@ func (b *bench) containers() (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--data-path", b.dataPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "2", "--data-path", b.dataPath); err != nil {
 		return err
 	}
 	if _, err := b.shoal("lab", "load", "--name", b.lab, image); err != nil {

@@ -32,7 +32,7 @@ func (b *bench) evidence() (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath); err != nil {
 		return err
 	}
 	ways, err := b.pair("app", "", "")

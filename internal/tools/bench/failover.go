@@ -37,7 +37,7 @@ func (b *bench) failover() (err error) {
 		daemons.Wait()
 		err = errors.Join(err, derr, os.RemoveAll(dir))
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "3"); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "3"); err != nil {
 		return err
 	}
 	for _, line := range []string{

@@ -28,7 +28,7 @@ func (b *bench) idle() (err error) {
 	defer cancel()
 	home := lab.Site{Name: "home", Nodes: []string{"node2", "node3"}}
 	var labs []*lab.Lab
-	for _, o := range []lab.Options{{Name: b.lab}, {Name: b.lab + "home", Managers: 1, Mesh: true, Public: true, Sites: []lab.Site{home}}} {
+	for _, o := range []lab.Options{{Name: b.lab, Unencrypted: true}, {Name: b.lab + "home", Managers: 1, Mesh: true, Public: true, Sites: []lab.Site{home}}} {
 		l, uerr := b.meshLab(ctx, o)
 		if uerr != nil {
 			return uerr

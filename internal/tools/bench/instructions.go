@@ -28,7 +28,7 @@ func (b *bench) instructions() (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath); err != nil {
 		return err
 	}
 	plain, err1 := b.countedWays("app", "Shoal", "", 8085)

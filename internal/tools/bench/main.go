@@ -178,7 +178,7 @@ func (b *bench) run() (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "3", "--data-path", b.dataPath, "--agent-arg=--fast-path="+b.fastPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "3", "--data-path", b.dataPath, "--agent-arg=--fast-path="+b.fastPath); err != nil {
 		return err
 	}
 	if _, err := b.on("node1", "shoal", "net", "create", "app"); err != nil {

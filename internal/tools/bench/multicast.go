@@ -73,7 +73,7 @@ func (b *bench) multicast() (err error) {
 
 // castingTasks starts a lab, and returns the namespaces of two tasks on one node and a third on another.
 func (b *bench) castingTasks() (namespaces []string, err error) {
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers"); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "2", "--no-containers"); err != nil {
 		return nil, err
 	}
 	if _, err := b.on("node1", strings.Fields("shoal net create --opt multicast --opt multicast-rate=10000000 app")...); err != nil {

@@ -81,7 +81,7 @@ func (b *bench) overlayLab(m *measured, bounds bool) (err error) {
 	if b.cards = lab.CardsCloud; path == lab.CardsVeth {
 		path, b.cards = "auto", lab.CardsVeth
 	}
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--cards", b.cards,
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "2", "--no-containers", "--data-path", b.dataPath, "--cards", b.cards,
 		"--agent-arg=--fast-path="+path); err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (b *bench) routeLab(dir string) (proxy, error) {
 	if err := os.WriteFile(pem, slices.Concat(cert.Chain, cert.Key), 0o600); err != nil {
 		return proxy{}, err
 	}
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "1", "--data-path", b.dataPath); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "1", "--data-path", b.dataPath); err != nil {
 		return proxy{}, err
 	}
 	for _, args := range [][]string{

@@ -51,7 +51,7 @@ func (b *bench) scale(counts []int) (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	if _, err := b.shoal("lab", "up", "--name", b.lab, "--nodes", "3", "--data-path", b.dataPath, "--no-containers"); err != nil {
+	if _, err := b.shoal("lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "3", "--data-path", b.dataPath, "--no-containers"); err != nil {
 		return err
 	}
 	if _, err := b.on("node1", "shoal", "net", "create", "--subnet", "10.8.0.0/16", "app"); err != nil {

@@ -29,7 +29,8 @@ func (b *bench) virtio() (err error) {
 		_, derr := b.shoal("lab", "down", "--name", b.lab)
 		err = errors.Join(err, derr)
 	}()
-	options := lab.Options{Name: b.lab, Nodes: 2, Binary: filepath.Join(b.bin, "shoal"), DataPath: b.dataPath, Cable: nltest.Cable}
+	options := lab.Options{Name: b.lab, Nodes: 2, Binary: filepath.Join(b.bin, "shoal"), DataPath: b.dataPath, Cable: nltest.Cable,
+		Unencrypted: true}
 	if _, err := lab.Up(context.Background(), options); err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ func (b *bench) writerLab() error {
 		return err
 	}
 	defer os.Remove(file)
-	for _, args := range [][]string{{"lab", "up", "--name", b.lab, "--nodes", "2"}, {"lab", "load", "--name", b.lab, file}} {
+	for _, args := range [][]string{{"lab", "up", "--encrypt=false", "--name", b.lab, "--nodes", "2"}, {"lab", "load", "--name", b.lab, file}} {
 		if _, err := b.shoal(args...); err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ func inLab(ctx context.Context, binary string, use func(context.Context, *site) 
 	if err != nil {
 		return err
 	}
-	l, err := lab.Up(ctx, lab.Options{Name: name, Nodes: 2, Containers: true, Binary: binary})
+	l, err := lab.Up(ctx, lab.Options{Unencrypted: true, Name: name, Nodes: 2, Containers: true, Binary: binary})
 	if err != nil {
 		release()
 		return err

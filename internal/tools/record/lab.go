@@ -39,7 +39,7 @@ func recordLab(r *release, older []*release) (logs []recordings.Log, err error) 
 		return nil, err
 	}
 	defer os.RemoveAll(out)
-	err = onLab(ctx, r, filepath.Join(out, "own"), lab.Options{Nodes: 2, Containers: true},
+	err = onLab(ctx, r, filepath.Join(out, "own"), lab.Options{Unencrypted: true, Nodes: 2, Containers: true},
 		func(s site) error { return s.script("everything", r.level, "") })
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func recordLab(r *release, older []*release) (logs []recordings.Log, err error) 
 	readable := []string{"own"}
 	if r.newest {
 		readable = append(readable, "mixed")
-		err = onLab(ctx, older[0], filepath.Join(out, "mixed"), lab.Options{Nodes: 3, Containers: true},
+		err = onLab(ctx, older[0], filepath.Join(out, "mixed"), lab.Options{Unencrypted: true, Nodes: 3, Containers: true},
 			func(s site) error { return s.passThrough(slices.Concat(older, []*release{r})) })
 		if err != nil {
 			return nil, err

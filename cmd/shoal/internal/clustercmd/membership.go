@@ -21,6 +21,7 @@ import (
 
 func initCmd(c *cli.Env, ownAddr func(netip.Addr) bool) *cobra.Command {
 	req := &shoalv1.InitRequest{}
+	var encrypt bool
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Create a cluster, with this node as its first manager",
@@ -47,6 +48,7 @@ secret is next removed.`,
 					}
 				}
 			}
+			req.Encrypt, req.Unencrypted = encrypt && !req.GetMesh(), !encrypt // an agent of 1.1.0 reads only the first
 			resp, err := c.Local().Init(cmd.Context(), req)
 			if err != nil {
 				return err
@@ -70,7 +72,7 @@ secret is next removed.`,
 	f := cmd.Flags()
 	f.BoolVar(&req.ForceNewCluster, "force-new-cluster", false, "recover the cluster with this node as its only manager, after the others were permanently lost")
 	f.BoolVar(&req.Autolock, "autolock", false, "encrypt the managers' state on disk; after a restart they need 'shoal unlock'")
-	f.BoolVar(&req.Encrypt, "encrypt", false, "encrypt the traffic of all overlay networks between nodes, which then need WireGuard to run tasks on them")
+	f.BoolVar(&encrypt, "encrypt", true, "encrypt all overlay networks between nodes; use --encrypt=false only on a network that you trust")
 	f.BoolVar(&req.Mesh, "mesh", false, "connect the nodes through WireGuard, so that they can be behind NATs; only some need the control port open, for TCP and UDP")
 	f.StringVar(&req.AdvertiseAddr, "advertise-addr", "", "address or interface that other nodes use to reach this one (default: the source address of the default route)")
 	bindFlags(f, &req.ListenAddr, &req.DataPathAddr)

@@ -14,18 +14,17 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/integration/internal/world"
 	"github.com/shoalnet/shoal/internal/testkit/app"
-	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
 )
 
 // Nodes is the number of machines in a day's world. All are managers.
 const Nodes = 3
 
-// Start creates the world of a day.
+// Start creates the world of a day. Its cluster is unencrypted, because days turn encryption on.
 type Start func(context.Context) (*world.World, error)
 
 // Simulated is a Start with simulated machines.
 func Simulated(ctx context.Context) (*world.World, error) {
-	return world.Simulate(ctx, Nodes, Nodes, func(m *sim.Machine) { m.WireGuard.Store(true) })
+	return world.SimulateUnencrypted(ctx, Nodes, Nodes, world.WithWireGuard)
 }
 
 // InLab is a Start with the real kernel and containerd.

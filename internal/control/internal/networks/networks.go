@@ -98,6 +98,9 @@ func (s *Networks) Create(ctx context.Context, c *state.CreateNetwork) (*shoalv1
 	}
 	out := api.Network(*res.Network)
 	s.h.Read(func(st *state.State) { out.Warnings = st.Surroundings().OfNetwork(*res.Network) })
+	if asked, given, _ := spec.ParseEncrypted(n.Options); given && !asked && res.Network.UsesWireGuard() {
+		out.Warnings = append(out.Warnings, "network "+n.Name+" is encrypted despite its option, because the cluster encrypts all networks")
+	}
 	for _, g := range n.FarGateways() {
 		if !g.IsLinkLocalUnicast() { // any other may be a typing error
 			out.Warnings = append(out.Warnings, "gateway "+g.String()+" is outside the subnet of network "+n.Name+

@@ -79,16 +79,21 @@ func pathText(st *state.State, n spec.Node, unreached []string) string {
 	return unreachedText(slices.DeleteFunc(slices.Clone(unreached), func(name string) bool {
 		other, err := st.Node(name)
 		return err == nil && knowsWhy(other) && len(other.CutOff.Networks) == 0
-	}), cluster)
+	}), cluster, n)
 }
 
 // unreachedText names the nodes that one node exchanges no packets with. It returns "" if there are none.
-func unreachedText(names []string, c state.Cluster) string {
+func unreachedText(names []string, c state.Cluster, n spec.Node) string {
 	if len(names) == 0 {
 		return ""
 	}
 	if c.Mesh { // VXLAN passes inside of WireGuard, so opening its port would only do harm
 		return fmt.Sprintf("no data path to %s: run 'shoal doctor' on both", spec.Few(names))
+	}
+	if c.Encrypt && len(n.EncryptionKeys) > 0 {
+		key := n.EncryptionKeys[0]
+		first := key.Port - int(key.Generation%spec.MaxEncryptionKeys)
+		return fmt.Sprintf("no data path to %s: open %d-%d/udp between them", spec.Few(names), first, first+1)
 	}
 	return fmt.Sprintf("no data path to %s: open %d/udp between them", spec.Few(names), c.DataPathPort)
 }

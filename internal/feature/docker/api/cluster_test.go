@@ -19,12 +19,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	moby "github.com/moby/moby/client"
 
+	shoalagent "github.com/shoalnet/shoal/agent"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/testkit/fleet"
 	"github.com/shoalnet/shoal/internal/testkit/porttest"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // digest is that of every image in the registry.
@@ -79,6 +81,9 @@ func newNode(t *testing.T, name string) *testNode {
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	cfg := fleet.Config{Dir: dir, Log: log, Images: boxRegistry{}, ControlPort: porttest.Free(t), GossipPort: porttest.Free(t)}
+	cfg.Equip = func(c *shoalagent.Config) {
+		c.EncryptionPort, c.WireGuard = spec.DefaultEncryptionPort, func() error { return nil }
+	}
 	agent, err := fleet.New(name, loopback, cfg)
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -37,6 +37,7 @@ type Config struct {
 	Unheard            func() []netip.Addr
 	WireGuardKind      func() string
 
+	Joins   bool                   // the node offers no encrypted networks before Prove has succeeded
 	InMesh  bool                   // the mesh encrypts for the node, which has no keys of its own
 	All     bool                   // the cluster encrypts all networks
 	Keys    func() spec.Encryption // returns which keys the cluster uses
@@ -54,12 +55,17 @@ type Status struct {
 	cfg       Config
 	encrypts  encrypts
 	announced atomic.Pointer[spec.PeerKeys] // as last seen in the kernel
+	unproven  atomic.Bool
 	trial     trial
 	tries     chan struct{} // size 1; starts a trial
 }
 
 // New returns the Status of a node.
-func New(cfg Config) *Status { return &Status{cfg: cfg, tries: make(chan struct{}, 1)} }
+func New(cfg Config) *Status {
+	s := &Status{cfg: cfg, tries: make(chan struct{}, 1)}
+	s.unproven.Store(cfg.Joins)
+	return s
+}
 
 // Port returns the first of WireGuard's ports, or 0 if the node can't use WireGuard.
 func (s *Status) Port(keys spec.Encryption) int {
@@ -70,6 +76,16 @@ func (s *Status) Port(keys spec.Encryption) int {
 		return 0
 	}
 	return s.cfg.EncryptionPort
+}
+
+var errDisabled = errors.New("encryption is disabled by --encryption-port 0")
+
+// Available returns why a node can't use WireGuard, or nil. wireGuard is Config.WireGuard.
+func Available(wireGuard func() error) error {
+	if wireGuard == nil {
+		return errDisabled
+	}
+	return wireGuard()
 }
 
 // probeAgain is how long a node without WireGuard waits before it looks again, while the
@@ -89,7 +105,7 @@ func (e *encrypts) check(c Config, needed bool, now time.Time) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if c.WireGuard == nil {
-		return errors.New("encryption is disabled by --encryption-port 0")
+		return errDisabled
 	}
 	if e.asked.IsZero() && !needed && c.WireGuardInstalled != nil {
 		return c.WireGuardInstalled()
@@ -138,6 +154,9 @@ func (s *Status) Report(r *shoalv1.ReportRequest) {
 		return
 	}
 	r.Encrypts, r.EncryptionKeys = true, api.EncryptionKeys(s.OwnKeys())
+	if s.Unproven() { // the other nodes need its keys for the proof
+		r.Encrypts, r.EncryptsWhy = false, "it is still joining"
+	}
 }
 
 // Text describes how encrypted networks work on this node, and reports whether they do.

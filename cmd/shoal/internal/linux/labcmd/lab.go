@@ -36,7 +36,7 @@ func New(c *cli.Env) *cobra.Command {
 
 func labUp(c *cli.Env, name *string) *cobra.Command {
 	o := lab.Options{}
-	var quiet, noContainers bool
+	var quiet, noContainers, encrypt bool
 	var sites []string
 	cmd := &cobra.Command{Use: "up", Short: "Create a lab", Args: cli.Exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -49,7 +49,10 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 					return cli.UsageError(cmd, err)
 				}
 			}
-			o.Name, o.Containers = *name, !noContainers
+			if o.Mesh && !encrypt {
+				return cli.UsageError(cmd, errors.New("the mesh always encrypts: omit --mesh or --encrypt=false"))
+			}
+			o.Name, o.Containers, o.Unencrypted = *name, !noContainers, !encrypt
 			if !quiet {
 				o.Progress = c.Err
 			}
@@ -80,6 +83,7 @@ func labUp(c *cli.Env, name *string) *cobra.Command {
 	f.StringVar(&o.IP, "ip", lab.IPv4, "IP version of the network between the nodes: ipv4, ipv6 or dual")
 	f.StringVar(&o.Cards, "cards", lab.CardsVeth, "the nodes' network cards: veth; cloud to offload no tunnels; virtio to offload nothing, and check checksums")
 	f.BoolVar(&o.Public, "public", false, "give the network between the nodes public addresses, from 203.0.113.0/24 and 2001:db8:113::/64")
+	f.BoolVar(&encrypt, "encrypt", true, "encrypt all overlay networks between the nodes")
 	f.BoolVar(&o.Mesh, "mesh", false, "create the cluster with the mesh, so that nodes behind a NAT can join")
 	f.StringArrayVar(&sites, "site", nil, "put nodes behind a router, like name=home,nodes=2+3; further keys: nat=keep|plain|random|open, range=CIDR, mtu=1492, udp=off, icmp=off, delay=50ms (each way), jitter=10ms, loss=1% (repeatable)")
 	f.BoolVar(&noContainers, "no-containers", false, "don't start containerd; nodes then run only installed programs, not images")
