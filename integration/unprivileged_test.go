@@ -29,7 +29,7 @@ func TestUnprivileged(t *testing.T) {
 	cmd := exec.CommandContext(ctx, "sh", "-exc", `
 		mount -t proc proc /proc; mount -t tmpfs tmpfs /run; mkdir /run/bin; cp * /run/bin; cd /; export PATH=/run/bin:$PATH
 		on() { shoal lab exec node1 -- shoal "$@"; }
-		shoal lab up -q --nodes 2 --no-containers
+		shoal lab up -q --nodes 2 --no-containers --encrypt=false # /dev/net/tun may be for root only
 		on net create app
 		on svc create -q --name web --replicas 2 --network app --publish 8080:80 -- /run/bin/whoami
 		on run --rm --network app -- /run/bin/load -n 6 http://web/

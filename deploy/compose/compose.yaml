@@ -11,7 +11,7 @@ x-node: &node
   image: shoal-node
   init: true
   # Namespaces, mounts and devices of the network are made in the container; its only device of the machine is for
-  # encrypted networks, where the kernel has no WireGuard.
+  # encryption, where the kernel has no WireGuard.
   devices: ["/dev/net/tun"]
   cap_add: [ALL]
   cap_drop: [SYS_RESOURCE]

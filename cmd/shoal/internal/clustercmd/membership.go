@@ -118,6 +118,8 @@ node becomes a worker or a manager. 'shoal token show worker' (or manager) on a 
 prints the whole command. The token also identifies the cluster's CA, and is sent only to
 nodes with a certificate of that CA.
 
+In an encrypted cluster, join fails unless an encrypted packet reaches another node and comes back.
+
 In a cluster with the mesh, HOST can be any node that this one reaches, and this node needs no
 open port.
 

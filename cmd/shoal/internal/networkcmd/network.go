@@ -32,7 +32,6 @@ func netCreate(c *cli.Env) *cobra.Command {
   shoal net create --subnet 10.9.0.0/24 --gateway 10.9.0.254 app
   shoal net create --subnet 10.9.0.0/24 --subnet 10.10.0.0/24 --ip-range 10.9.0.128/25 app
   shoal net create --ipv6 dual
-  shoal net create --opt encrypted secure
   shoal net create --opt multicast discovery
   shoal net create --internal --label tier=data backend
   shoal net create --policy deny shop
