@@ -22,7 +22,7 @@ func (m sources) Here() dataplane.Here {
 	port := m.encryption.Port(keys)
 	return dataplane.Here{
 		Underlay:   spec.Underlay{Addr: id.DataPath(), VXLANPort: id.Cluster.DataPathPort, EncryptionPort: port, NoOffload: m.paths.NoOffload()},
-		Encryption: keys, EncryptAll: id.Cluster.Encrypt,
+		Encryption: keys, EncryptAll: keys.ProbeNetwork(id.Cluster.Encrypt).Encrypted,
 		Agent:     dataplane.AgentPorts(id.ListenAddr, id.ControlPort, id.GossipPort),
 		Sandboxes: sandboxes, Adopted: adopted,
 	}

@@ -64,6 +64,7 @@ func Network(n spec.Network) *shoalv1.Network {
 		IpRanges: texts(n.IPRanges), Vni: n.VNI, Mtu: int32(n.MTU), Internal: n.Internal, Options: n.Options, Version: n.Version, CreatedMs: n.Created, Node: n.Node, Policy: n.Policy, Encrypted: n.Encrypted, Unattachable: n.Unattachable,
 		Reserved: reserved(n.Reserved), IpamOptions: n.IPAMOptions,
 		Configs: networkConfigs(n.Configs), ConfigFrom: n.ConfigFrom, Parents: n.Parents,
+		Decrypting: n.Decrypting, Opened: n.Opened, OwnEncryption: n.OwnEncryption,
 		Encrypting: n.Encrypting, Converted: n.Converted, Asked: askedNetwork(n.Asked), ByWorker: n.ByWorker}
 }
 
@@ -98,6 +99,7 @@ func ToNetwork(n *shoalv1.Network) (spec.Network, error) {
 		Internal: n.GetInternal(), Options: n.GetOptions(), Version: n.GetVersion(), Created: n.GetCreatedMs(), Node: n.GetNode(), Policy: n.GetPolicy(), Encrypted: n.GetEncrypted(), Unattachable: n.GetUnattachable()}
 	out.IPAMOptions, out.ConfigFrom, out.Parents = n.GetIpamOptions(), n.GetConfigFrom(), n.GetParents()
 	out.Encrypting, out.Converted = n.GetEncrypting(), n.GetConverted()
+	out.Decrypting, out.Opened, out.OwnEncryption = n.GetDecrypting(), n.GetOpened(), n.GetOwnEncryption()
 	out.Asked, out.ByWorker = ToAskedNetwork(n.GetAsked()), n.GetByWorker()
 	var err error
 	if out.Configs, err = toNetworkConfigs(n.GetConfigs()); err != nil {

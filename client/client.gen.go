@@ -31,7 +31,7 @@ const (
 	MaxLine = plain.MaxLine
 )
 
-// ErrEncrypting is in the error of a wait that ended while the managers were still turning encryption on.
+// ErrEncrypting is in the error of a wait that ended while the managers were still turning encryption on or off.
 var (
 	ErrEncrypting = plain.ErrEncrypting
 )
@@ -439,6 +439,11 @@ func (c *Client) AwaitClusterEncrypted(ctx context.Context, limit time.Duration)
 	return c.plain().AwaitClusterEncrypted(ctx, limit)
 }
 
+// AwaitClusterUnencrypted is AwaitNetworkUnencrypted for all networks that don't ask for encryption by their option.
+func (c *Client) AwaitClusterUnencrypted(ctx context.Context, limit time.Duration) error {
+	return c.plain().AwaitClusterUnencrypted(ctx, limit)
+}
+
 // AwaitConnected waits until the running tasks of a ConnectNetwork call are on the network with
 // this ID. After 20 s it returns [ErrUnconfirmed].
 func (c *Client) AwaitConnected(ctx context.Context, network string, of *shoalv1.ConnectNetworkResponse) error {
@@ -473,6 +478,11 @@ func (c *Client) AwaitMove(ctx context.Context, move *shoalv1.VolumeMove, show f
 // AwaitNetworkEncrypted waits until all nodes send a network's packets encrypted, and refuse others.
 func (c *Client) AwaitNetworkEncrypted(ctx context.Context, id string, limit time.Duration) error {
 	return c.plain().AwaitNetworkEncrypted(ctx, id, limit)
+}
+
+// AwaitNetworkUnencrypted waits until all nodes have turned a network's encryption off.
+func (c *Client) AwaitNetworkUnencrypted(ctx context.Context, id string, limit time.Duration) error {
+	return c.plain().AwaitNetworkUnencrypted(ctx, id, limit)
 }
 
 // AwaitRoutes is Routes once no order is open and the proxy's nodes have all certificates, or after a time.
@@ -551,7 +561,7 @@ func (c *Client) CreateTask(ctx context.Context, req *shoalv1.CreateTaskRequest)
 	return c.plain().CreateTask(ctx, req)
 }
 
-// EncryptNetwork begins to turn a network's encryption on, or cancels that. It returns the network's ID.
+// EncryptNetwork begins to turn a network's encryption on, or off with cancel. It returns the network's ID.
 func (c *Client) EncryptNetwork(ctx context.Context, ref string, cancel bool) (string, error) {
 	return c.plain().EncryptNetwork(ctx, ref, cancel)
 }

@@ -170,7 +170,6 @@ func TestEncryptClusterLater(t *testing.T) {
 			s.ok("node1", "shoal cluster update --encrypt --timeout %s", slow(time.Minute))
 			plain, vxlan, wireguard := s.tap(overheard, true)
 			s.says("for all networks, with keys", "shoal info")
-			s.fails("node1", "can't be turned off", "shoal cluster update --encrypt=false")
 			s.ok("node1", "shoal net create later")
 			s.ok("node1", "shoal net connect later c1")
 			s.ok("node1", "shoal net connect later web")

@@ -37,7 +37,7 @@ func TestIncompleteViewKeepsNetworksClosed(t *testing.T) {
 func TestWhichTunnelsChangeInPlace(t *testing.T) {
 	for c, want := range map[[2]string]bool{
 		{"192.0.2.1", "192.0.2.1"}: true, {"192.0.2.1", "192.0.2.9"}: true, {"192.0.2.1", ""}: true, {"", "192.0.2.1"}: true,
-		{"2001:db8::1", "2001:db8::1"}: true, {"2001:db8::1", "::"}: true, {"2001:db8::1", "2001:db8::9"}: false, {"::", "2001:db8::1"}: false,
+		{"2001:db8::1", "2001:db8::1"}: true, {"2001:db8::1", "::"}: true, {"2001:db8::1", "2001:db8::9"}: false, {"::", "2001:db8::1"}: true,
 		{"192.0.2.1", "::"}: false, {"2001:db8::1", ""}: false,
 	} {
 		from, _ := netip.ParseAddr(c[0])

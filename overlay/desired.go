@@ -30,16 +30,20 @@ func (s *State) members(v *spec.View, m *Memo) {
 	var vnis []uint32
 	for _, n := range v.Networks {
 		if n.Driver != spec.DriverBridge && !n.Encrypted {
-			vnis = append(vnis, n.VNI)
+			vnis = append(vnis, n.WireVNI())
 		}
 	}
-	if hasOverlay(v) && !v.ProbeNetwork().Encrypted {
-		vnis = append(vnis, spec.PathNetwork.VNI)
+	if probes := v.ProbeNetwork(); hasOverlay(v) && !probes.Encrypted {
+		vnis = append(vnis, probes.WireVNI())
+	}
+	tries := v.Tries(spec.PlainTrialNetwork.ID)
+	if tries {
+		vnis = append(vnis, spec.PlainTrialNetwork.VNI)
 	}
 	if relay := v.RelayNetwork(); len(v.Addresses) > 0 && !relay.Encrypted {
 		vnis = append(vnis, relay.VNI)
 	}
-	if len(v.Networks) == 0 && !hasOverlay(v) {
+	if len(v.Networks) == 0 && !hasOverlay(v) && !tries {
 		return
 	}
 	var peers []string
@@ -163,7 +167,7 @@ func (s *State) network(v *spec.View, self spec.Peer, sn spec.Network, entered b
 		s.Add(Addr{Netns: n.ns, Dev: "lo", Prefix: host(g)})
 	}
 	for _, p := range n.Subnets {
-		s.Add(Route{Netns: n.ns, Dst: p, Metric: MetricUnreachable, Type: "unreachable"})
+		s.Add(Route{Netns: n.ns, Dst: p, Metric: MetricUnreachable, Type: noRoute(v, sn)})
 	}
 
 	if out || entered {

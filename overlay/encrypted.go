@@ -31,7 +31,7 @@ type Secrecy struct {
 	Table string
 	Port  int // UDP, of VXLAN
 	// Converts is set if the cluster has converted networks, whose VNIs don't show that they are encrypted. Converted
-	// then lists those that may pass WireGuard, and Closed those of them that must; see [Join].
+	// then lists those that may take either way, unless they are in Closed; see [Join].
 	Converts          bool
 	Converted, Closed string
 	V6                bool   // they use spec.EncryptedPrefix6

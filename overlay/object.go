@@ -229,7 +229,7 @@ type Route struct {
 	Netns  string
 	Dst    netip.Prefix
 	Metric int
-	Type   string     // "" unicast, "unreachable"
+	Type   string     // "" unicast, "unreachable", RouteBlackhole
 	Via    netip.Addr // next hop; zero: on the link
 	Dev    string     // empty if unreachable
 	Src    netip.Addr // preferred source; zero: the kernel's choice
@@ -388,6 +388,9 @@ func (Addr) rank() int   { return rankAddr }
 func (Neigh) rank() int  { return rankNeigh }
 func (FDB) rank() int    { return rankNeigh }
 func (o Route) rank() int {
+	if o.Type == RouteBlackhole { // before the device that it stands in for
+		return rankFilter
+	}
 	if o.Via.IsValid() {
 		return rankRoute
 	}

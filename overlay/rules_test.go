@@ -311,6 +311,15 @@ func TestRulesOfEncryption(t *testing.T) {
 	rules(golden, keyed, underlay6)("a network that was always encrypted hasn't", encrypted)
 	rules(golden, keyed, selfInMesh, inMesh)("converted networks also come from the mesh", converting(""))
 	rule("the probes are converted with all", func(v *spec.View) { v.Encryption.Converts, v.Encryption.All = true, spec.EncryptDone })
+
+	opened := func(v *spec.View) {
+		v.Encryption.Converts, v.Networks[0].Opened, v.Networks[0].Encrypted = true, true, false
+	}
+	rules(golden, keyed, encrypted)("turning encryption off first tries plain VXLAN", func(v *spec.View) {
+		v.Encryption.Converts, v.Networks[0].Decrypting = true, spec.DecryptTry
+	})
+	rules(golden, keyed, encrypted)("a network that was created encrypted keeps its VNI", opened)
+	rules(golden, keyed, second, opened)("and opens no other network", func(v *spec.View) { v.Networks[1].Encrypted = true })
 }
 
 func TestAddressesOfNodes(t *testing.T) {

@@ -38,14 +38,22 @@ type Encryption struct {
 	Use    uint64 `json:"use,omitempty" level:"6"`    // the one that nodes send with
 	Newest uint64 `json:"newest,omitempty" level:"6"` // at most Use + 1
 	Since  int64  `json:"since,omitempty" level:"6"`  // when Use or Newest last changed; Unix milliseconds
-	// Converts is set if a network is Converted.
+	// Converts is set if a network is Converted or Opened, or has steps to take.
 	Converts bool `json:"converts,omitempty" level:"20"`
 	// PlainRelay is set while the keys are only for networks that send plain packets. See View.RelayNetwork.
 	PlainRelay bool `json:"plain_relay,omitempty" level:"20"`
 	// All is the step of a cluster that began unencrypted, and encrypts all networks: EncryptAccept to EncryptDone.
-	// AllVersion is the Raft index of that step.
+	// AllVersion is the Raft index of the cluster's last step in either direction.
 	All        string `json:"all,omitempty" level:"20"`
 	AllVersion uint64 `json:"all_version,omitempty" level:"20"`
+	// Planned is set during EncryptTry.
+	Planned bool `json:"planned,omitempty" level:"30"`
+	// Off is the step of a cluster that turns encryption off, like DecryptTry. All is empty then.
+	Off string `json:"off,omitempty" level:"30"`
+	// FromInit is set from DecryptTry until DecryptAccept if the cluster was created encrypted. Opened is Network.Opened of
+	// its probes.
+	FromInit bool `json:"from_init,omitempty" level:"30"`
+	Opened   bool `json:"opened,omitempty" level:"30"`
 }
 
 // On reports whether the cluster has encrypted networks.
@@ -149,12 +157,12 @@ func EncryptedNode(a netip.Addr) (number int, ok bool) {
 }
 
 // EncryptedVNI and a network's VNI are the number that its packets have if it is encrypted. So
-// one rule tells them from others, whichever networks there are. A Converted network keeps its number.
+// one rule tells them from others, whichever networks there are. A Converted or Opened network keeps its number.
 const EncryptedVNI = 0x530000
 
 // WireVNI is the VXLAN network identifier in the network's packets.
 func (n Network) WireVNI() uint32 {
-	if n.Encrypted && !n.Converted {
+	if n.Encrypted && !n.Converted || n.Opened {
 		return EncryptedVNI | n.VNI
 	}
 	return n.VNI

@@ -66,3 +66,6 @@ var sharedRange = netip.MustParsePrefix("100.64.0.0/10")
 func PublicAddr(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedRange.Contains(a) && !InMesh(a)
 }
+
+// HasPublicAddr reports whether the other nodes reach a node at an address of the Internet.
+func (n Node) HasPublicAddr() bool { return PublicAddr(n.Addr) || PublicAddr(n.DataPathAddr) }

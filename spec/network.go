@@ -72,6 +72,13 @@ type Network struct {
 	Encrypting string `json:"encrypting,omitempty" level:"20"`
 	// Converted is set from the first of these steps on. Such a network keeps its VXLAN devices, and so its WireVNI.
 	Converted bool `json:"converted,omitempty" level:"20"`
+	// OwnEncryption stands for the option OptEncrypted during these steps, if a user has asked for them for this network.
+	OwnEncryption bool `json:"own_encryption,omitempty" level:"30"`
+	// Decrypting is the step of a network that is turning encryption off, like DecryptTry. Encrypted is cleared after the
+	// first step.
+	Decrypting string `json:"decrypting,omitempty" level:"30"`
+	// Opened is set for good once a network that was created encrypted accepts plain packets of IPv4. It keeps its WireVNI.
+	Opened bool `json:"opened,omitempty" level:"30"`
 	// Reserved are addresses that no task gets, by names that the user chose.
 	Reserved map[string]netip.Addr `json:"reserved,omitempty" level:"10"`
 	// IPAMOptions are only kept, for Docker's clients.

@@ -32,9 +32,7 @@ func (s *clusterCalls) ShowCluster(context.Context, *shoalv1.ShowClusterRequest)
 		set := st.Settings()
 		key, _ := st.UnlockKey()
 		resp.Cluster, resp.Autolock = leader.ClusterInfo(c), new(key != "")
-		if step := st.Encryption().All; step != spec.EncryptDone {
-			resp.Encrypting, resp.EncryptingWaits = step, s.steps.Cluster(st)
-		}
+		resp.Encrypting, resp.Decrypting, resp.EncryptingWaits = st.Encryption().Encrypting(), st.Encryption().Off, s.steps.Cluster(st)
 		resp.ContainerScope = spec.ScopeNode
 		resp.Settings = &shoalv1.ClusterSettings{
 			TaskHistory: new(set.History()), SnapshotEntries: set.SnapshotEntries, TrailingEntries: set.TrailingEntries,

@@ -274,10 +274,14 @@ func (s *State) onNode(what string, n *node, nets []spec.NetworkAttachment) erro
 		if _, numbered := spec.IfaceNumber(a.Iface); a.Iface != "" && !numbered && min(n.Level, s.rules) < levels.V0_2 {
 			return failf(ErrLevel, "task %s: interface %s needs node %s and all managers at feature level %d: upgrade Shoal there, or use eth0 to eth%d", what, a.Iface, n.Name, levels.V0_2, spec.MaxIface)
 		}
+		if w.Opened && n.Level < levels.V1_2 {
+			return failf(ErrLevel, "task %s: the encryption of network %s was turned off, which needs node %s at feature level %d: upgrade Shoal there",
+				what, w.Name, n.Name, levels.V1_2)
+		}
 		if w.Converted && n.Level < levels.V0_4 {
 			return failf(ErrLevel, "task %s: network %s was encrypted after its creation, which needs node %s at feature level %d: upgrade Shoal there", what, w.Name, n.Name, levels.V0_4)
 		}
-		if w.UsesWireGuard() && !n.Encrypts {
+		if needs := w.SendsEncrypted() || w.WantsEncryption(); needs && !n.Encrypts {
 			return failf(ErrInvalid, "task %s: network %s is encrypted, and node %s has no WireGuard%s", what, w.Name, n.Name, reason(n.EncryptsWhy))
 		}
 	}

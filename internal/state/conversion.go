@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -11,8 +10,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// Convert turns encryption on for a network or the cluster, one step at a time: see spec.EncryptAccept. Without Step
-// and Cancel it begins, unless that has happened. Package control says when each further step is due.
+// Convert turns encryption on for a network or the cluster, one step at a time: see spec.EncryptAccept. With Cancel it
+// turns encryption off. Without Step it begins, unless that has happened. The leader says when each further step is due.
 type Convert struct {
 	Network string `json:"network,omitempty" level:"20"` // ref; "": the cluster
 	// Step is the Version of the network, or the AllVersion of the cluster, whose step all nodes have completed.
@@ -30,17 +29,19 @@ type conversionEnv interface {
 	Encryption() spec.Encryption
 	network(ref string) (*network, error)
 	putEncryption(e spec.Encryption, all bool)
+	stopEncryptingAll()
 }
 
-// Conversions are the networks that turn encryption on, and the cluster if it does. Their steps are stored in the
+// Conversions are the networks that turn encryption on or off, and the cluster if it does. Their steps are stored in the
 // networks and in spec.Encryption.
 type Conversions struct {
 	env      conversionEnv
 	networks map[string]*network
+	reverses bool // the rules of the command at hand can turn encryption off
 }
 
-// Conversions returns what turns encryption on.
-func (s *State) Conversions() Conversions { return Conversions{s, s.networks} }
+// Conversions returns what turns encryption on or off.
+func (s *State) Conversions() Conversions { return Conversions{s, s.networks, s.rules >= levels.V1_2} }
 
 // putEncryption stores the cluster's encryption, and has all nodes hear of it. With all, new networks are encrypted.
 func (s *State) putEncryption(e spec.Encryption, all bool) {
@@ -48,6 +49,13 @@ func (s *State) putEncryption(e spec.Encryption, all bool) {
 	cluster.Encrypt = cluster.Encrypt || all
 	s.cluster, s.trust, s.changed = &cluster, s.trust.clone(), s.index
 	s.trust.Encryption = e
+}
+
+// stopEncryptingAll leaves new networks unencrypted, unless they ask for it.
+func (s *State) stopEncryptingAll() {
+	cluster := *s.cluster
+	cluster.Encrypt = false
+	s.cluster = &cluster
 }
 
 // where returns the overlay networks that match, by ID.
@@ -61,9 +69,9 @@ func (cs Conversions) where(match func(*spec.Network) bool) (out []*network) {
 	return out
 }
 
-// Networks returns the networks that are turning encryption on, by ID.
+// Networks returns the networks that are turning encryption on or off, by ID.
 func (cs Conversions) Networks() (out []spec.Network) {
-	for _, w := range cs.where(func(n *spec.Network) bool { return n.Encrypting != "" }) {
+	for _, w := range cs.where(func(n *spec.Network) bool { return n.Changes() }) {
 		out = append(out, w.Network)
 	}
 	return out
@@ -114,14 +122,21 @@ func (cs Conversions) apply(c *Convert) Result {
 func (cs Conversions) changeNetwork(w *network, c *Convert) error {
 	what, e := "network "+w.Name, cs.env.Encryption()
 	switch {
+	case c.Cancel && cs.reverses:
+		return cs.decryptNetwork(w)
 	case c.Cancel && w.SendsEncrypted():
-		return failf(ErrInvalid, "%s sends encrypted, and encryption can't be turned off: create another network, and move the services to it", what)
+		return staysEncrypted(what)
 	case c.Cancel && w.Encrypting != "" && e.All != "":
 		return failf(ErrInvalid, "the cluster is turning encryption on for all networks: cancel that with 'shoal cluster update --encrypt=false'")
 	case c.Cancel:
 		cs.cancel(e, w)
-	case c.Step != 0 && (c.Step != w.Version || w.Encrypting == ""):
+	case c.Step != 0 && (c.Step != w.Version || !w.Changes()):
 		return failf(ErrConflict, "%s has changed since its step was checked", what)
+	case c.Step != 0 && w.Decrypting != "":
+		return cs.stepOff(w)
+	case c.Step != 0 && w.Encrypting == spec.EncryptReturn:
+		cs.set(w, spec.EncryptAccept)
+		cs.env.putEncryption(e, false)
 	case c.Step != 0 && w.Encrypting == spec.EncryptAccept:
 		if err := cs.able(w.ID, what); err != nil {
 			return err
@@ -133,6 +148,8 @@ func (cs Conversions) changeNetwork(w *network, c *Convert) error {
 		cs.finish(w, e)
 	case w.Driver != spec.DriverOverlay:
 		return failf(ErrInvalid, "%s has the driver %s: only overlay networks can be encrypted", what, w.Driver)
+	case cs.reverses:
+		return cs.encryptNetwork(w, c.Now)
 	case !w.UsesWireGuard():
 		if err := cs.able(w.ID, what); err != nil {
 			return err
@@ -143,12 +160,17 @@ func (cs Conversions) changeNetwork(w *network, c *Convert) error {
 	return nil
 }
 
+// staysEncrypted is the error of a cluster whose level has no steps that turn encryption off.
+func staysEncrypted(what string) error {
+	return failf(ErrInvalid, "%s stays encrypted, because the cluster is below feature level %d: upgrade shoal on all nodes", what, levels.V1_2)
+}
+
 // begun returns the cluster's encryption with what the first step needs.
 func (cs Conversions) begun(e spec.Encryption, now int64) spec.Encryption {
 	if !e.On() {
 		// Older nodes encrypt the relay as soon as there are keys.
 		older := slices.ContainsFunc(cs.env.Nodes(), func(n spec.Node) bool { return n.Level < levels.V0_4 })
-		e = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Since: now, PlainRelay: !older}
+		e.Keep, e.Use, e.Newest, e.Since, e.PlainRelay = 1, 1, 1, now, !older
 	}
 	e.Converts = true
 	return e
@@ -156,11 +178,11 @@ func (cs Conversions) begun(e spec.Encryption, now int64) spec.Encryption {
 
 // set gives a network a step. The caller then calls putEncryption, which tells the nodes.
 func (cs Conversions) set(w *network, step string) {
-	w.Encrypting, w.Converted, w.Version = step, step != "" || w.Encrypted, cs.env.Index()
-	if w.Encrypted {
-		step = cmp.Or(step, spec.EncryptDone)
+	w.Encrypting, w.Decrypting, w.Version = step, "", cs.env.Index()
+	if !w.Encrypted {
+		w.Converted, w.OwnEncryption = step != "", w.OwnEncryption && step != ""
 	}
-	cs.env.event("network", "update", w.ID, w.Name, "encrypting", cmp.Or(step, "cancelled"))
+	cs.env.event("network", "update", w.ID, w.Name, "encrypting", cmp.Or(onStep(step, w.Encrypted), "cancelled"))
 }
 
 // finish takes one of the steps after all nodes send encrypted.
@@ -169,10 +191,9 @@ func (cs Conversions) finish(w *network, e spec.Encryption) {
 		cs.set(w, "")
 	} else {
 		// Docker's clients read the option. Networks of a cluster that encrypts all don't have it.
-		if _, given := w.Options[spec.OptEncrypted]; given || e.All == "" {
-			options := map[string]string{}
-			maps.Copy(options, w.Options)
-			options[spec.OptEncrypted], w.Options = "", options
+		_, given := w.Options[spec.OptEncrypted]
+		if byOldRules := !cs.reverses && (given || e.All == ""); byOldRules || w.OwnEncryption {
+			w.setOption(true)
 		}
 		w.Encrypted = true
 		cs.set(w, spec.EncryptRefuse)
@@ -197,8 +218,12 @@ func (cs Conversions) changeCluster(c *Convert) error {
 	cluster, _ := cs.env.Cluster()
 	e := cs.env.Encryption()
 	switch {
+	case c.Cancel && cs.reverses:
+		return cs.decryptCluster()
+	case c.Step == 0 && e.Off != "":
+		return cs.reverseCluster(e)
 	case c.Cancel && (cluster.Encrypt || e.All == spec.EncryptSend):
-		return failf(ErrInvalid, "the cluster sends encrypted, and encryption can't be turned off")
+		return staysEncrypted("the cluster")
 	case c.Cancel && e.All == "", c.Step == 0 && !c.Cancel && (cluster.Encrypt || e.All != ""):
 		return nil
 	case c.Cancel:
@@ -206,8 +231,16 @@ func (cs Conversions) changeCluster(c *Convert) error {
 		cs.cancel(e, cs.where(func(*spec.Network) bool { return true })...)
 		cs.env.event("cluster", "update", cluster.ID, cluster.ID, "encrypting", "cancelled")
 		return nil
-	case c.Step != e.AllVersion || e.All == spec.EncryptDone:
+	case c.Step != 0 && (c.Step != e.AllVersion || !e.Changes()):
 		return failf(ErrConflict, "the cluster has changed since its step was checked")
+	case e.Off != "":
+		return cs.stepClusterOff(e)
+	case c.Step != 0 && e.Planned && cluster.Mesh: // which has been turned on meanwhile
+		return cs.decryptCluster()
+	case c.Step != 0 && e.Planned && !e.Converts: // the trial needs keys
+		e.AllVersion = cs.env.Index()
+		cs.env.putEncryption(cs.begun(e, c.Now), false)
+		return nil
 	}
 	if lagging := cs.Lagging(); len(lagging) > 0 {
 		return failf(ErrConflict, "network %s isn't encrypted yet", lagging[0])
@@ -219,10 +252,12 @@ func (cs Conversions) changeCluster(c *Convert) error {
 	}
 	switch e.All {
 	case "":
-		for _, w := range cs.where(func(n *spec.Network) bool { return !n.UsesWireGuard() }) {
-			cs.set(w, spec.EncryptAccept)
+		for _, w := range cs.where(func(n *spec.Network) bool { return true }) {
+			cs.turnOn(w)
 		}
 		e = cs.begun(e, c.Now)
+		e.All, e.Planned = spec.EncryptAccept, false
+	case spec.EncryptReturn:
 		e.All = spec.EncryptAccept
 	case spec.EncryptAccept:
 		e.All, e.PlainRelay = spec.EncryptSend, false
@@ -231,17 +266,26 @@ func (cs Conversions) changeCluster(c *Convert) error {
 	default:
 		e.All = spec.EncryptDone
 	}
+	cs.setCluster(e)
+	return nil
+}
+
+// setCluster stores a new step of a cluster that turns encryption on.
+func (cs Conversions) setCluster(e spec.Encryption) {
 	e.AllVersion = cs.env.Index()
 	cs.env.putEncryption(e, e.All == spec.EncryptRefuse)
+	cluster, _ := cs.env.Cluster()
 	cs.env.event("cluster", "update", cluster.ID, cluster.ID, "encrypting", e.All)
-	return nil
 }
 
 // Lagging returns the names of the networks that the cluster's next step waits for.
 func (cs Conversions) Lagging() (names []string) {
-	all := cs.env.Encryption().All
+	e := cs.env.Encryption()
 	for _, w := range cs.where(func(n *spec.Network) bool {
-		return all == spec.EncryptSend && !n.Encrypted || all == spec.EncryptRefuse && n.Encrypting != ""
+		if e.Off == spec.DecryptRelease {
+			return n.Decrypting != ""
+		}
+		return e.All == spec.EncryptSend && !n.Encrypted || e.All == spec.EncryptRefuse && n.Encrypting != ""
 	}) {
 		names = append(names, w.Name)
 	}

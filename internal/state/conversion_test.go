@@ -67,7 +67,7 @@ func TestConvertNetwork(t *testing.T) {
 			t.Fatalf("step %q: %+v", step, is)
 		}
 		c.convertFails(Convert{Network: "app", Step: first.Version}, ErrConflict, "has changed") // of a former leader
-		c.convertFails(Convert{Network: "app", Cancel: true}, ErrInvalid, "can't be turned off")
+		c.convertFails(Convert{Network: "app", Cancel: true}, ErrLevel, "upgrade shoal there")
 		c.settle()
 	}
 	if now := c.live(web.ID); len(now) != 2 || now[0].ID != tasks[0].ID || now[1].ID != tasks[1].ID || c.s.Encryption().PlainRelay {

@@ -23,6 +23,7 @@ func (s *State) encrypt(n *spec.Network) error {
 		return err
 	}
 	n.Encrypted, n.Encrypting, n.Converted = asked, "", false
+	n.Decrypting, n.Opened, n.OwnEncryption = "", false, false
 	all := s.Encryption().All
 	switch {
 	case asked && n.Driver == spec.DriverBridge:
@@ -30,8 +31,10 @@ func (s *State) encrypt(n *spec.Network) error {
 	case n.Driver == spec.DriverBridge || n.OnLAN() || !s.cluster.Encrypt && all == "":
 	case given && !asked && s.rules < levels.V1_2: // since then, the cluster's setting wins
 		return errors.New("this cluster encrypts all networks ('shoal init --encrypt')")
-	case !asked && all == spec.EncryptAccept: // it isn't known yet whether WireGuard works
-		n.Encrypting, n.Converted = all, true
+	case !asked && (all == spec.EncryptAccept || all == spec.EncryptReturn): // it isn't known yet whether WireGuard works
+		n.Encrypting, n.Converted = spec.EncryptAccept, true
+	case !asked && s.Encryption().Off == spec.DecryptTry: // nor whether plain VXLAN does
+		n.Encrypted, n.Decrypting = true, spec.DecryptTry
 	default:
 		n.Encrypted = true
 	}
@@ -42,7 +45,8 @@ func (s *State) encrypt(n *spec.Network) error {
 func (s *State) beginEncryption(now int64) {
 	if t := s.trust.clone(); t != nil && (!t.Encryption.On() || t.Encryption.PlainRelay) {
 		if t.Encryption.PlainRelay = false; !t.Encryption.On() {
-			t.Encryption = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Since: now}
+			e := &t.Encryption
+			e.Keep, e.Use, e.Newest, e.Since = 1, 1, 1, now
 		}
 		s.trust, s.changed = t, s.index
 	}

@@ -117,6 +117,8 @@ func (s *State) netLevel(nets []spec.NetworkAttachment) (level int) {
 	for _, a := range nets {
 		switch n := s.networks[a.Network]; {
 		case n == nil:
+		case n.Opened, n.Decrypting != "":
+			level = max(level, levels.V1_2)
 		case n.SLAAC():
 			level = max(level, levels.V1_0, n.LANLevel())
 		case n.Converted:

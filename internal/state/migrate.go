@@ -11,4 +11,6 @@ var migrations = []func(*State){
 	markOpenRoutes,
 	waiveLostTasks,
 	migrateCauses,
+	markOwnEncryption,
+	encryptPublicCluster,
 }

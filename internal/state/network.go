@@ -199,7 +199,8 @@ func (s *State) createNetwork(c *CreateNetwork) Result {
 	s.addNetwork(w)
 	if n.Encrypted {
 		s.beginEncryption(n.Created)
-	} else if n.Encrypting != "" {
+	}
+	if n.Changes() {
 		s.changed = s.index // its next step waits until all nodes have applied this index
 	}
 	if fromPool {

@@ -123,7 +123,11 @@ func inventory(t *testing.T, s *State) (out []string) {
 			add("copy of a volume", name, node)
 		}
 	}
-	add("trust", s.trust)
+	trust := s.trust.clone()
+	if trust != nil && trust.Encryption.Planned { // the recorded nodes have public addresses
+		trust.Encryption.Planned, trust.Encryption.AllVersion = false, 0
+	}
+	add("trust", trust)
 	add("certificates", s.certificates.snapshot())
 	return out
 }

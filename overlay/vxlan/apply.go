@@ -634,8 +634,11 @@ func (d *Dataplane) putFDB(o overlay.FDB) error {
 // kernelRoute is a route as the kernel is told of it.
 func (s *space) kernelRoute(o overlay.Route) (*netlink.Route, error) {
 	r := &netlink.Route{Dst: ipNet(o.Dst), Priority: o.Metric, Protocol: overlay.RouteProtocol, Family: family(o.Dst.Addr()), Table: unix.RT_TABLE_MAIN}
-	if o.Type == "unreachable" {
+	switch o.Type {
+	case "unreachable":
 		r.Type = unix.RTN_UNREACHABLE
+	case overlay.RouteBlackhole:
+		r.Type = unix.RTN_BLACKHOLE
 	}
 	if o.Dev != "" {
 		i, err := s.dev(o.Dev)

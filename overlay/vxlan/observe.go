@@ -398,6 +398,8 @@ func routeObject(netns, dev string, r *nl.RouteFields) overlay.Route {
 		o.Dev = dev
 	case unix.RTN_UNREACHABLE: // IPv6 says "dev lo" here
 		o.Type = "unreachable"
+	case unix.RTN_BLACKHOLE:
+		o.Type = overlay.RouteBlackhole
 	default:
 		o.Type = fmt.Sprintf("type-%d", r.Type)
 	}
@@ -548,8 +550,13 @@ func (d *Dataplane) observeVXLAN(n overlay.Namespace, l netlink.Link, want overl
 		return o
 	}
 	o.VNI, o.Port, o.Local = uint32(v.VxlanId), v.Port, addrOf(v.SrcAddr)
-	if w, _ := want.Get(o.Key()).(overlay.VXLAN); !o.HasSource() && !w.HasSource() {
-		o.Local = w.Local // the kernel doesn't tell the IP version of a device without an address
+	// The kernel doesn't tell the IP version of a device without an address. It is the wanted one, unless the VNI differs.
+	switch w, _ := want.Get(o.Key()).(overlay.VXLAN); {
+	case o.HasSource():
+	case !w.HasSource():
+		o.Local = w.Local
+	case w.Local.Is6():
+		o.Local = netip.IPv6Unspecified()
 	}
 	// Learning would let any packet from the underlay move a node's MAC.
 	o.Broken = v.Learning || v.FlowBased || v.Proxy || v.RSC || v.L2miss || v.L3miss || v.TTL != 0 || v.TOS != 0 || len(v.Group) > 0 || v.VtepDevIndex != 0

@@ -39,8 +39,9 @@ func secrecyRules(o overlay.Secrecy) nft.Ruleset {
 	if o.Converts {
 		rs.Sets = []nft.Set{vniSet(setConverted, o.Converted), vniSet(setClosed, o.Closed)}
 		converted, closed := r(udpTo(o.Port), vniIn(setConverted)), r(udpTo(o.Port), vniIn(setClosed))
-		in = append(in, r(closed, arrivesPlain, plain), r(converted, nft.Accept))
-		out = append(out, r(closed, leavesPlain, plain), r(converted, nft.Accept))
+		// These come first, because a network that has turned encryption off keeps its VNI.
+		in = append([]nft.Rule{r(closed, arrivesPlain, plain), r(converted, nft.Accept)}, in...)
+		out = append([]nft.Rule{r(closed, leavesPlain, plain), r(converted, nft.Accept)}, out...)
 		untracked = append(untracked, r(converted, nft.Notrack))
 	}
 	rs.Chains = []nft.Chain{

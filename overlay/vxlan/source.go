@@ -24,7 +24,7 @@ func (d *Dataplane) putSource(o overlay.VXLAN, l netlink.Link) error {
 		return nil
 	}
 	attr, source := rtnl.IFLA_VXLAN_LOCAL, netip.IPv4Unspecified()
-	if had.Local.Is6() {
+	if o.Local.Is6() {
 		attr, source = rtnl.IFLA_VXLAN_LOCAL6, netip.IPv6Unspecified()
 	}
 	if o.HasSource() {
@@ -43,7 +43,7 @@ func (d *Dataplane) putSource(o overlay.VXLAN, l netlink.Link) error {
 		_, err := req.Execute(unix.NETLINK_ROUTE, 0)
 		return err
 	})
-	if err == nil && o.HasSource() { // each forwarding entry caches its route, with the source
+	if err == nil && o.HasSource() && o.Local.Is4() { // each forwarding entry caches its route, with the source
 		err = d.do("", func() error { return nl.SetSysctl("net.ipv4.route.flush", "1") })
 	}
 	if err != nil {

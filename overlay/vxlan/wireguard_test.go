@@ -53,6 +53,7 @@ type fleet struct {
 	enc   spec.Encryption
 	keys  []spec.PeerKeys
 	steps []string // of each node, if the network turns encryption on later; "": it is plain
+	off   []string // of each node, if it turns encryption off; "": it hasn't begun
 }
 
 func (f *fleet) app() spec.Network {
@@ -71,6 +72,11 @@ func (f *fleet) view(i int) *spec.View {
 	if f.steps != nil {
 		n := &v.Networks[0]
 		n.Encrypting, n.Converted, n.Encrypted = f.steps[i], f.steps[i] != "", f.steps[i] == spec.EncryptRefuse
+	}
+	if f.off != nil && f.off[i] != "" {
+		n, step := &v.Networks[0], f.off[i]
+		n.Decrypting, n.Encrypted, n.Opened = step, step == spec.DecryptTry, step != spec.DecryptTry
+		n.Converted = step == spec.DecryptAccept || step == spec.DecryptSend
 	}
 	for j, o := range f.nodes {
 		v.Peers = append(v.Peers, spec.Peer{ID: id(j), Number: j + 1, Addr: o.under.Addr, ControlPort: 2377, GossipPort: 7946, MTU: 1500, Keys: f.keys[j]})
@@ -433,5 +439,44 @@ func TestConverted(t *testing.T) {
 	f.settle()
 	if before := f.missing(back); f.missing(back) == before {
 		t.Error("plain packets still arrive")
+	}
+}
+
+// TestTurnedOff takes a network that was created encrypted through the steps that turn encryption off, one node after the
+// other. Nothing can be read before a node sends plain packets, and a node whose network is encrypted refuses these.
+func TestTurnedOff(t *testing.T) {
+	ms := withWireGuard(t, 2)
+	f := &fleet{t: t, nodes: ms, keys: make([]spec.PeerKeys, len(ms)), off: make([]string, len(ms))}
+	f.enc = spec.Encryption{Keep: 1, Use: 1, Newest: 1, Converts: true}
+	for i, m := range ms {
+		world{m}.AddSandbox(f.sandbox(i))
+	}
+	f.settle()
+	c := f.listen()
+	there, back := f.send(0, 1), f.send(1, 0)
+	f.arrives(there)
+	f.arrives(back)
+	for _, step := range []string{spec.DecryptTry, spec.DecryptAccept, spec.DecryptSend, spec.DecryptRelease} {
+		lost := f.missing(there, back)
+		for i := range ms {
+			f.off[i] = step
+			f.settle()
+			f.arrives(there)
+			f.arrives(back)
+		}
+		// While a node begins to send plain packets, its device has the new source a moment before the new destinations.
+		if now := f.missing(there, back); now != lost && step != spec.DecryptSend {
+			t.Errorf("%d packets were lost at the step %s", now-lost, step)
+		}
+		if readable := c.plain.Load() > 0; readable != (step == spec.DecryptSend || step == spec.DecryptRelease) {
+			t.Errorf("after the step %s, packets can be read: %t", step, readable)
+		}
+	}
+	for _, step := range []string{spec.DecryptTry, ""} {
+		f.off[0] = step
+		f.settle()
+		if before := f.missing(back); f.missing(back) == before {
+			t.Errorf("plain packets arrive at the step %q", step)
+		}
 	}
 }

@@ -35,7 +35,7 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 	var out []doctor.Finding
 	if f.DropRules != nil {
 		ports := []int{n.Self.ControlPort, n.Self.GossipPort, n.Self.Cluster.DataPathPort}
-		if f.EncryptionPort != 0 && n.Assignment().Encryption().On() {
+		if f.usesWireGuard(n) {
 			ports = append(ports, f.EncryptionPort, f.EncryptionPort+1)
 		}
 		rules, err := f.DropRules(ctx, ports)
@@ -73,6 +73,16 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 	return out
 }
 
+// usesWireGuard reports whether the node sends by WireGuard, or tries it. Its keys stay when encryption is turned off.
+func (f Firewall) usesWireGuard(n *doctor.Node) bool {
+	e := n.Assignment().Encryption()
+	if f.EncryptionPort == 0 || !e.On() {
+		return false
+	}
+	v := n.View()
+	return !e.PlainRelay || v != nil && v.HasTrial()
+}
+
 // blockedPort returns the warning that the host keeps packets from a port.
 func blockedPort(port int, message, hint string) doctor.Finding {
 	return doctor.Warn(message, hint).Because(cause.PortBlocked, cause.Port, strconv.Itoa(port))
@@ -93,7 +103,7 @@ func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node, host trace
 		port     int
 	}
 	ports := []port{{spec.UDP, n.Self.Cluster.DataPathPort}, {spec.TCP, n.Self.ControlPort}, {spec.TCP, n.Self.GossipPort}, {spec.UDP, n.Self.GossipPort}}
-	if f.EncryptionPort != 0 && n.Assignment().Encryption().On() {
+	if f.usesWireGuard(n) {
 		ports = append(ports, port{spec.UDP, f.EncryptionPort}, port{spec.UDP, f.EncryptionPort + 1})
 	}
 	var out []doctor.Finding

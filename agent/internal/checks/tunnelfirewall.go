@@ -20,8 +20,10 @@ func tunnelFindings(ctx context.Context, tracer trace.Walker, v *spec.View, port
 	if tracer == nil || v == nil {
 		return nil
 	}
-	i := slices.IndexFunc(v.Networks, spec.Network.SendsEncrypted)
-	if i < 0 {
+	network := spec.TrialNetwork
+	if i := slices.IndexFunc(v.Networks, spec.Network.SendsEncrypted); i >= 0 {
+		network = v.Networks[i]
+	} else if !v.HasTrial() {
 		return nil
 	}
 	host.VXLANPort = port
@@ -34,7 +36,7 @@ func tunnelFindings(ctx context.Context, tracer trace.Walker, v *spec.View, port
 		from, to := spec.EncryptedAddr(p.Number, g).Addr().String(), spec.EncryptedAddr(self.Number, g).Addr().String()
 		// The walk ends at the host, which is all that it knows. So the packet inside doesn't matter.
 		r, err := tracer.Walk(ctx, &shoalv1.TraceRequest{Protocol: spec.UDP, Src: from, Dst: to,
-			Tunnel: &shoalv1.TraceTunnel{From: from, To: to, Vni: v.Networks[i].WireVNI()}}, host)
+			Tunnel: &shoalv1.TraceTunnel{From: from, To: to, Vni: network.WireVNI()}}, host)
 		if err != nil || causeof.Trace(r).Code != cause.HostFirewall {
 			return nil // one node stands for all
 		}

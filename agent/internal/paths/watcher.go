@@ -271,8 +271,10 @@ func (w *Watcher) pathsChanged() {
 
 // encrypted reports whether the probes pass WireGuard.
 func (w *Watcher) encrypted() bool {
-	v := w.cfg.View()
-	return w.cfg.Self().Cluster.Encrypt || v != nil && v.ProbeNetwork().SendsEncrypted()
+	if v := w.cfg.View(); v != nil {
+		return v.ProbeNetwork().SendsEncrypted()
+	}
+	return w.cfg.Self().Cluster.Encrypt
 }
 
 // pathPort is what the underlay has to let pass.

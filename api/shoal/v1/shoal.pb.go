@@ -106,12 +106,15 @@ type Network struct {
 	Configs         map[string]*NetworkConfig `protobuf:"bytes,24,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // of a config-only network, by node ID
 	ConfigFrom      string                    `protobuf:"bytes,25,opt,name=config_from,json=configFrom,proto3" json:"config_from,omitempty"`                                                                              // name of the config-only network that it is made from
 	Parents         map[string]string         `protobuf:"bytes,26,rep,name=parents,proto3" json:"parents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                            // with config_from: the option parent of each node that has a config, by node ID
-	Encrypting      string                    `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                                                                               // step while it turns encryption on: accept, send or refuse; the last has encrypted set
-	Converted       bool                      `protobuf:"varint,131,opt,name=converted,proto3" json:"converted,omitempty"`                                                                                                // it was created unencrypted, and has begun to turn encryption on
+	Encrypting      string                    `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                                                                               // step while it turns encryption on: return, accept, send or refuse; the last has encrypted set
+	Converted       bool                      `protobuf:"varint,131,opt,name=converted,proto3" json:"converted,omitempty"`                                                                                                // it uses WireGuard, and has been unencrypted or accepts plain packets
 	EncryptingWaits []string                  `protobuf:"bytes,132,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"`                                                              // what the next step waits for; only in ListNetworks
 	Warnings        []string                  `protobuf:"bytes,160,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                                   // of subnets that nodes are in; only in CreateNetwork and ListNetworks
 	Asked           *AskedNetwork             `protobuf:"bytes,170,opt,name=asked,proto3" json:"asked,omitempty"`                                                                                                         // absent: no client of Docker's API and no stack file has made it
 	ByWorker        bool                      `protobuf:"varint,171,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                                                                                  // a worker has made this bridge
+	Decrypting      string                    `protobuf:"bytes,180,opt,name=decrypting,proto3" json:"decrypting,omitempty"`                                                                                               // step while it turns encryption off: try, accept, send or release; the first has encrypted set
+	Opened          bool                      `protobuf:"varint,181,opt,name=opened,proto3" json:"opened,omitempty"`                                                                                                      // it was created encrypted on IPv4, and has accepted plain packets since
+	OwnEncryption   bool                      `protobuf:"varint,182,opt,name=own_encryption,json=ownEncryption,proto3" json:"own_encryption,omitempty"`                                                                   // it gets the option encrypted with the last step of encrypting
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -338,6 +341,27 @@ func (x *Network) GetAsked() *AskedNetwork {
 func (x *Network) GetByWorker() bool {
 	if x != nil {
 		return x.ByWorker
+	}
+	return false
+}
+
+func (x *Network) GetDecrypting() string {
+	if x != nil {
+		return x.Decrypting
+	}
+	return ""
+}
+
+func (x *Network) GetOpened() bool {
+	if x != nil {
+		return x.Opened
+	}
+	return false
+}
+
+func (x *Network) GetOwnEncryption() bool {
+	if x != nil {
+		return x.OwnEncryption
 	}
 	return false
 }
@@ -752,7 +776,11 @@ type Encryption struct {
 	Converts      bool                   `protobuf:"varint,130,opt,name=converts,proto3" json:"converts,omitempty"`                       // a network is converted
 	PlainRelay    bool                   `protobuf:"varint,131,opt,name=plain_relay,json=plainRelay,proto3" json:"plain_relay,omitempty"` // no network sends with the keys yet
 	All           string                 `protobuf:"bytes,132,opt,name=all,proto3" json:"all,omitempty"`                                  // step of a cluster that turns encryption on: accept, send, refuse or done
-	AllVersion    uint64                 `protobuf:"varint,133,opt,name=all_version,json=allVersion,proto3" json:"all_version,omitempty"` // index of that step
+	AllVersion    uint64                 `protobuf:"varint,133,opt,name=all_version,json=allVersion,proto3" json:"all_version,omitempty"` // index of the cluster's last step
+	Planned       bool                   `protobuf:"varint,180,opt,name=planned,proto3" json:"planned,omitempty"`                         // an upgraded cluster tries WireGuard before its first step
+	Off           string                 `protobuf:"bytes,181,opt,name=off,proto3" json:"off,omitempty"`                                  // step of a cluster that turns encryption off
+	FromInit      bool                   `protobuf:"varint,182,opt,name=from_init,json=fromInit,proto3" json:"from_init,omitempty"`       // that cluster was created encrypted, and has accepted no plain packets
+	Opened        bool                   `protobuf:"varint,183,opt,name=opened,proto3" json:"opened,omitempty"`                           // as in Network, of the probes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -841,6 +869,34 @@ func (x *Encryption) GetAllVersion() uint64 {
 		return x.AllVersion
 	}
 	return 0
+}
+
+func (x *Encryption) GetPlanned() bool {
+	if x != nil {
+		return x.Planned
+	}
+	return false
+}
+
+func (x *Encryption) GetOff() string {
+	if x != nil {
+		return x.Off
+	}
+	return ""
+}
+
+func (x *Encryption) GetFromInit() bool {
+	if x != nil {
+		return x.FromInit
+	}
+	return false
+}
+
+func (x *Encryption) GetOpened() bool {
+	if x != nil {
+		return x.Opened
+	}
+	return false
 }
 
 type NetworkAttachment struct {
@@ -6714,10 +6770,11 @@ type ShowClusterResponse struct {
 	Autolock        *bool                  `protobuf:"varint,3,opt,name=autolock,proto3,oneof" json:"autolock,omitempty"`
 	UnlikeAutolock  []string               `protobuf:"bytes,4,rep,name=unlike_autolock,json=unlikeAutolock,proto3" json:"unlike_autolock,omitempty"`      // names of managers that are up, and don't run as autolock says yet
 	ManagersDown    []string               `protobuf:"bytes,5,rep,name=managers_down,json=managersDown,proto3" json:"managers_down,omitempty"`            // names
-	Encrypting      string                 `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                  // step while the cluster turns encryption on: accept, send or refuse
+	Encrypting      string                 `protobuf:"bytes,130,opt,name=encrypting,proto3" json:"encrypting,omitempty"`                                  // step while the cluster turns encryption on: try, return, accept, send or refuse
 	EncryptingWaits []string               `protobuf:"bytes,131,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty"` // what the next step waits for
 	ContainerScope  string                 `protobuf:"bytes,170,opt,name=container_scope,json=containerScope,proto3" json:"container_scope,omitempty"`    // where Docker's socket looks for a name: always node
 	RemoteChange    *RemoteChange          `protobuf:"bytes,171,opt,name=remote_change,json=remoteChange,proto3" json:"remote_change,omitempty"`          // never set
+	Decrypting      string                 `protobuf:"bytes,180,opt,name=decrypting,proto3" json:"decrypting,omitempty"`                                  // step while the cluster turns encryption off, as in Network
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6813,6 +6870,13 @@ func (x *ShowClusterResponse) GetRemoteChange() *RemoteChange {
 		return x.RemoteChange
 	}
 	return nil
+}
+
+func (x *ShowClusterResponse) GetDecrypting() string {
+	if x != nil {
+		return x.Decrypting
+	}
+	return ""
 }
 
 type SetAutolockRequest struct {
@@ -10174,7 +10238,7 @@ func (*UpdateNetworkResponse) Descriptor() ([]byte, []int) {
 type EncryptNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ref           string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
-	Cancel        bool                   `protobuf:"varint,2,opt,name=cancel,proto3" json:"cancel,omitempty"` // stay unencrypted; refused after the step accept
+	Cancel        bool                   `protobuf:"varint,2,opt,name=cancel,proto3" json:"cancel,omitempty"` // turn encryption off; only for admins
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16592,7 +16656,7 @@ type ReportRequest struct {
 	Encrypts       bool             `protobuf:"varint,50,opt,name=encrypts,proto3" json:"encrypts,omitempty"` // see NodeInfo
 	EncryptsWhy    string           `protobuf:"bytes,51,opt,name=encrypts_why,json=encryptsWhy,proto3" json:"encrypts_why,omitempty"`
 	EncryptionKeys []*EncryptionKey `protobuf:"bytes,52,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
-	// Why the node has not completed a step that turns encryption on, by network ID. The cluster's step has the key "".
+	// Why the node has not completed a step that turns encryption on or off, by network ID. The cluster's step has the key "".
 	EncryptingWaits map[string]string        `protobuf:"bytes,130,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	ImagesSum       uint64                   `protobuf:"fixed64,23,opt,name=images_sum,json=imagesSum,proto3" json:"images_sum,omitempty"`
 	Images          []*HeldImage             `protobuf:"bytes,24,rep,name=images,proto3" json:"images,omitempty"`
@@ -29190,8 +29254,7 @@ var File_shoal_v1_shoal_proto protoreflect.FileDescriptor
 
 const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
-	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xe4\n" +
-	"\n" +
+	"\x14shoal/v1/shoal.proto\x12\bshoal.v1\"\xc6\v\n" +
 	"\aNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -29225,7 +29288,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10encrypting_waits\x18\x84\x01 \x03(\tR\x0fencryptingWaits\x12\x1b\n" +
 	"\bwarnings\x18\xa0\x01 \x03(\tR\bwarnings\x12-\n" +
 	"\x05asked\x18\xaa\x01 \x01(\v2\x16.shoal.v1.AskedNetworkR\x05asked\x12\x1c\n" +
-	"\tby_worker\x18\xab\x01 \x01(\bR\bbyWorker\x1a9\n" +
+	"\tby_worker\x18\xab\x01 \x01(\bR\bbyWorker\x12\x1f\n" +
+	"\n" +
+	"decrypting\x18\xb4\x01 \x01(\tR\n" +
+	"decrypting\x12\x17\n" +
+	"\x06opened\x18\xb5\x01 \x01(\bR\x06opened\x12&\n" +
+	"\x0eown_encryption\x18\xb6\x01 \x01(\bR\rownEncryption\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -29284,7 +29352,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"encryption\x18\x01 \x01(\v2\x14.shoal.v1.EncryptionR\n" +
 	"encryption\x12\x14\n" +
-	"\x05waits\x18\x02 \x03(\tR\x05waits\"\xd9\x01\n" +
+	"\x05waits\x18\x02 \x03(\tR\x05waits\"\xbe\x02\n" +
 	"\n" +
 	"Encryption\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x04R\x04keep\x12\x10\n" +
@@ -29296,7 +29364,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"plainRelay\x12\x11\n" +
 	"\x03all\x18\x84\x01 \x01(\tR\x03all\x12 \n" +
 	"\vall_version\x18\x85\x01 \x01(\x04R\n" +
-	"allVersion\"\xc0\x01\n" +
+	"allVersion\x12\x19\n" +
+	"\aplanned\x18\xb4\x01 \x01(\bR\aplanned\x12\x11\n" +
+	"\x03off\x18\xb5\x01 \x01(\tR\x03off\x12\x1c\n" +
+	"\tfrom_init\x18\xb6\x01 \x01(\bR\bfromInit\x12\x17\n" +
+	"\x06opened\x18\xb7\x01 \x01(\bR\x06opened\"\xc0\x01\n" +
 	"\x11NetworkAttachment\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x18\n" +
 	"\aaliases\x18\x02 \x03(\tR\aaliases\x12\x14\n" +
@@ -29969,7 +30041,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"updated_ms\x18\x06 \x01(\x03R\tupdatedMsB\x0f\n" +
 	"\r_task_history\"\x14\n" +
-	"\x12ShowClusterRequest\"\xaa\x03\n" +
+	"\x12ShowClusterRequest\"\xcb\x03\n" +
 	"\x13ShowClusterResponse\x12+\n" +
 	"\acluster\x18\x01 \x01(\v2\x11.shoal.v1.ClusterR\acluster\x125\n" +
 	"\bsettings\x18\x02 \x01(\v2\x19.shoal.v1.ClusterSettingsR\bsettings\x12\x1f\n" +
@@ -29981,7 +30053,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"encrypting\x12*\n" +
 	"\x10encrypting_waits\x18\x83\x01 \x03(\tR\x0fencryptingWaits\x12(\n" +
 	"\x0fcontainer_scope\x18\xaa\x01 \x01(\tR\x0econtainerScope\x12<\n" +
-	"\rremote_change\x18\xab\x01 \x01(\v2\x16.shoal.v1.RemoteChangeR\fremoteChangeB\v\n" +
+	"\rremote_change\x18\xab\x01 \x01(\v2\x16.shoal.v1.RemoteChangeR\fremoteChange\x12\x1f\n" +
+	"\n" +
+	"decrypting\x18\xb4\x01 \x01(\tR\n" +
+	"decryptingB\v\n" +
 	"\t_autolock\"$\n" +
 	"\x12SetAutolockRequest\x12\x0e\n" +
 	"\x02on\x18\x01 \x01(\bR\x02on\"'\n" +

@@ -18,7 +18,7 @@ type ControlClient interface {
 	RemoveNetwork(ctx context.Context, req *connect.Request[shoalv1.RemoveNetworkRequest]) (*connect.Response[shoalv1.RemoveNetworkResponse], error)
 	// UpdateNetwork opens an overlay network to the containers of workers, or closes it.
 	UpdateNetwork(ctx context.Context, req *connect.Request[shoalv1.UpdateNetworkRequest]) (*connect.Response[shoalv1.UpdateNetworkResponse], error)
-	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
+	// EncryptNetwork begins to turn encryption on or off. ListNetworks tells how far the nodes are.
 	EncryptNetwork(ctx context.Context, req *connect.Request[shoalv1.EncryptNetworkRequest]) (*connect.Response[shoalv1.EncryptNetworkResponse], error)
 	ConnectNetwork(ctx context.Context, req *connect.Request[shoalv1.ConnectNetworkRequest]) (*connect.Response[shoalv1.ConnectNetworkResponse], error)
 	DisconnectNetwork(ctx context.Context, req *connect.Request[shoalv1.DisconnectNetworkRequest]) (*connect.Response[shoalv1.DisconnectNetworkResponse], error)
@@ -92,7 +92,7 @@ type ControlClient interface {
 	RotateCA(ctx context.Context, req *connect.Request[shoalv1.RotateCARequest]) (*connect.Response[shoalv1.RotateCAResponse], error)
 	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
 	RotateEncryption(ctx context.Context, req *connect.Request[shoalv1.RotateEncryptionRequest]) (*connect.Response[shoalv1.RotateEncryptionResponse], error)
-	// EncryptCluster begins to turn encryption on for all overlay networks. ShowCluster tells how far the nodes are.
+	// EncryptCluster begins to turn encryption on or off for all overlay networks. ShowCluster tells how far the nodes are.
 	EncryptCluster(ctx context.Context, req *connect.Request[shoalv1.EncryptClusterRequest]) (*connect.Response[shoalv1.EncryptClusterResponse], error)
 	// Returns when the change is stored; ShowCluster tells how far the managers are.
 	SetAutolock(ctx context.Context, req *connect.Request[shoalv1.SetAutolockRequest]) (*connect.Response[shoalv1.SetAutolockResponse], error)

@@ -23,6 +23,8 @@ var (
 var (
 	CreateNetwork    = define("create-network", "net create %s")
 	CreateEncrypted  = define("create-encrypted", "net create --opt encrypted NAME")
+	DecryptNetwork   = define("decrypt-network", "net update --opt encrypted=false %s")
+	DecryptCluster   = define("decrypt-cluster", "cluster update --encrypt=false")
 	CreateGuarded    = define("create-guarded", "net create --%s NAME")
 	ConnectTask      = define("connect-task", "net connect %s %s")
 	ConnectService   = define("connect-service", "svc update --network-add %s %s")

@@ -35,6 +35,7 @@ type (
 
 		Encrypted  bool              `json:",omitempty"` // also by the mesh
 		Encrypting string            `json:",omitempty"`
+		Decrypting string            `json:",omitempty"`
 		Policy     string            `json:",omitempty"`
 		Options    map[string]string `json:",omitempty"`
 	}
@@ -94,7 +95,7 @@ func (s *Sender) Next(v *spec.View, nodes []spec.Node) *Change {
 	}
 	c.Networks = changed(&s.networks, mapped(v.WithLANs(), func(n *spec.Network) network {
 		inMesh := n.Driver == spec.DriverOverlay && spec.InMesh(v.Underlay.Addr)
-		return network{n.ID, n.Name, n.Driver, n.Gateways, n.Subnets, n.Encrypted || inMesh, n.Encrypting, n.Policy, n.Options}
+		return network{n.ID, n.Name, n.Driver, n.Gateways, n.Subnets, n.Encrypted || inMesh, n.Encrypting, n.Decrypting, n.Policy, n.Options}
 	}), func(a, b network) bool { return reflect.DeepEqual(a, b) })
 	equal := func(a, b node) bool { return a == b }
 	c.Peers = changed(&s.peers, mapped(v.Peers, func(p *spec.Peer) node {
@@ -152,7 +153,7 @@ func (t *Table) Apply(c *Change, zone *dns.Zone) *dns.Zone {
 	v.Networks = merged(v.Networks, c.Networks, c.Partial, func(n *network) spec.Network {
 		return spec.Network{
 			ID: n.ID, Name: n.Name, Driver: n.Driver, Gateways: n.Gateways, Subnets: n.Subnets,
-			Encrypted: n.Encrypted, Encrypting: n.Encrypting, Policy: n.Policy, Options: n.Options,
+			Encrypted: n.Encrypted, Encrypting: n.Encrypting, Decrypting: n.Decrypting, Policy: n.Policy, Options: n.Options,
 		}
 	}, func(n spec.Network) string { return n.ID })
 	v.Peers = merged(v.Peers, c.Peers, c.Partial, func(n *node) spec.Peer {

@@ -9,6 +9,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/conceal"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/spec"
@@ -39,7 +40,7 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 	if err != nil {
 		return ch, fmt.Errorf("network %s: %w", n.Name, err)
 	}
-	if encrypts(is, want) {
+	if encrypts(is, want) || p.asksForEncryption(is, want) {
 		ch.Action, ch.Fields = Update, []string{encryptedField}
 	}
 	if p.changesAttachable(n, is) {
@@ -52,7 +53,16 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 // encrypts reports whether a request turns encryption on for a network, or has to wait for that.
 func encrypts(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) bool {
 	encrypted, _, _ := spec.ParseEncrypted(want.Options)
-	return encrypted && is.Driver == spec.DriverOverlay && (!is.Encrypted || is.Encrypting != "")
+	changes := is.GetEncrypting() != "" || is.GetDecrypting() != ""
+	return encrypted && is.Driver == spec.DriverOverlay && (!is.GetEncrypted() || changes)
+}
+
+// asksForEncryption reports whether a request adds the option to a network that the cluster encrypts. The network then
+// stays encrypted without the cluster's setting.
+func (p *Plan) asksForEncryption(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) bool {
+	asked, _, _ := spec.ParseEncrypted(is.GetOptions())
+	asks, _, _ := spec.ParseEncrypted(want.GetOptions())
+	return p.level >= levels.V1_2 && asks && !asked
 }
 
 // keepNetwork fails if an existing network works differently than the files say. It warns of what has no such effect.
@@ -75,6 +85,10 @@ func (p *Plan) keepNetwork(n networkRequest, is *shoalv1.Network, want *shoalv1.
 				"changed: give it another name with 'name:' to get a new one", at, n.Name, strings.Join(harmless, "; ")))
 		}
 		return nil
+	}
+	if slices.Equal(differences, []string{"encrypted: true -> false"}) {
+		return fmt.Errorf("%snetwork %s differs from the file (%s), and a deploy never turns encryption off: change the file back; "+
+			"or have an admin run %s", at, n.Name, differences[0], advice.DecryptNetwork.For(n.Name))
 	}
 	return fmt.Errorf("%[4]snetwork %[1]s differs from the file (%[2]s), and a network can't be changed: change the file back; or give the new "+
 		"one another name with 'name:', such as %[1]s_2, and the services move to it; or remove the stack with "+

@@ -310,7 +310,7 @@ var Values = []Value{
 		"veth pair with the floating addresses that a routing daemon or a command announces"},
 	{"address metric", Host, MetricFloating, "and a digest of the instance's name: floating addresses"},
 	{"EtherType", Host, fmt.Sprintf("%#x", EtherElection), "messages of the election of a floating address's holder"},
-	{"VNI", Host, fmt.Sprintf("%#x", spec.EncryptedVNI), "and a network's VNI: packets of encrypted networks"},
+	{"VNI", Host, fmt.Sprintf("%#x", spec.EncryptedVNI), "and a network's VNI: packets of networks that were created encrypted"},
 	{"address", Host, spec.EncryptedPrefix, "nodes inside of WireGuard"},
 	{"address", Host, spec.EncryptedPrefix6, "the same on an underlay of IPv6, for networks that were encrypted later"},
 	{"address", Host, Folded, "and a node's number: folded packets inside of WireGuard"},

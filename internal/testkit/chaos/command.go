@@ -120,8 +120,10 @@ func (w *world) command(ctx context.Context) {
 		w.netCreate(ctx)
 	case kind < 10 && len(m.usable()) > 1:
 		w.netRemove(ctx, pick(w, m.usable()))
-	case kind == 23, kind == 43, kind == 59, kind == 92:
+	case kind == 23, kind == 43, kind == 59:
 		w.netEncrypt(ctx)
+	case kind == 22, kind == 92:
+		w.netDecrypt(ctx)
 	case kind < 24 && len(m.svcs) < 6:
 		w.svcCreate(ctx, 1)
 	case kind < 28 && len(m.svcs) < 4:

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// This file encrypts some networks from their start, and others later.
+// This file encrypts some networks from their start, and others later. It also turns encryption off again.
 
 // encrypted returns the option of a new network, if it is to be encrypted. It leaves the seed's choices alone.
 func (w *world) encrypted() []string {
@@ -25,11 +25,25 @@ func (w *world) netEncrypt(ctx context.Context) {
 	w.shoal(ctx, "net", "update", "-d", "--opt", "encrypted", name)
 }
 
+// netDecrypt turns encryption off in the same way. The mesh would refuse that.
+func (w *world) netDecrypt(ctx context.Context) {
+	if w.o.Mesh || !w.model.encrypts {
+		w.netEncrypt(ctx)
+		return
+	}
+	name := pick(w, append(w.model.usable(), "default"))
+	w.model.encrypts = name != "default"
+	w.shoal(ctx, "net", "update", "-d", "--opt", "encrypted=false", name)
+}
+
 // checkEncrypted fails for a network that hasn't completed these steps.
 func checkEncrypted(l lists) error {
 	for _, n := range l.nets {
 		if n.Encrypting != "" {
 			return fmt.Errorf("network %s is still at the step %s of turning encryption on", n.Name, n.Encrypting)
+		}
+		if n.Decrypting != "" {
+			return fmt.Errorf("network %s is still at the step %s of turning encryption off", n.Name, n.Decrypting)
 		}
 	}
 	return nil

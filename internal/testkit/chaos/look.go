@@ -16,8 +16,9 @@ type (
 		Leader                           bool
 	}
 	netInfo struct {
-		Name, Driver, Encrypting string
-		Encrypted                bool
+		Name, Driver           string
+		Encrypting, Decrypting string
+		Encrypted              bool
 		Options                  map[string]string
 	}
 	onNet struct {

@@ -10,7 +10,7 @@ import (
 // it open, as errors may that say so, the object is doubtful until the next quiet
 // point, when what is found is taken as the truth: either is right.
 type model struct {
-	encrypts bool // a command has turned encryption on
+	encrypts bool // the last command for the default network has turned encryption on
 
 	nets  map[string]*network
 	svcs  map[string]*service

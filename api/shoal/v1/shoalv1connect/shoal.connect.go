@@ -1489,7 +1489,7 @@ type ControlHandler interface {
 	RemoveNetwork(context.Context, *connect.Request[v1.RemoveNetworkRequest]) (*connect.Response[v1.RemoveNetworkResponse], error)
 	// UpdateNetwork opens an overlay network to the containers of workers, or closes it.
 	UpdateNetwork(context.Context, *connect.Request[v1.UpdateNetworkRequest]) (*connect.Response[v1.UpdateNetworkResponse], error)
-	// EncryptNetwork begins to turn encryption on. ListNetworks tells how far the nodes are.
+	// EncryptNetwork begins to turn encryption on or off. ListNetworks tells how far the nodes are.
 	EncryptNetwork(context.Context, *connect.Request[v1.EncryptNetworkRequest]) (*connect.Response[v1.EncryptNetworkResponse], error)
 	ConnectNetwork(context.Context, *connect.Request[v1.ConnectNetworkRequest]) (*connect.Response[v1.ConnectNetworkResponse], error)
 	DisconnectNetwork(context.Context, *connect.Request[v1.DisconnectNetworkRequest]) (*connect.Response[v1.DisconnectNetworkResponse], error)
@@ -1563,7 +1563,7 @@ type ControlHandler interface {
 	RotateCA(context.Context, *connect.Request[v1.RotateCARequest]) (*connect.Response[v1.RotateCAResponse], error)
 	// RotateEncryption gives encrypted networks new keys. Every node makes its own.
 	RotateEncryption(context.Context, *connect.Request[v1.RotateEncryptionRequest]) (*connect.Response[v1.RotateEncryptionResponse], error)
-	// EncryptCluster begins to turn encryption on for all overlay networks. ShowCluster tells how far the nodes are.
+	// EncryptCluster begins to turn encryption on or off for all overlay networks. ShowCluster tells how far the nodes are.
 	EncryptCluster(context.Context, *connect.Request[v1.EncryptClusterRequest]) (*connect.Response[v1.EncryptClusterResponse], error)
 	// Returns when the change is stored; ShowCluster tells how far the managers are.
 	SetAutolock(context.Context, *connect.Request[v1.SetAutolockRequest]) (*connect.Response[v1.SetAutolockResponse], error)

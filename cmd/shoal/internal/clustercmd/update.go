@@ -35,8 +35,8 @@ func updateCmd(c *cli.Env) *cobra.Command {
 rewrite their state one after the other. Tasks continue, and commands wait for a moment.
 
 --encrypt turns encryption on for all overlay networks, and their connections continue. The
-command returns when all nodes send encrypted, and refuse other packets. Until a node sends
-that way, --encrypt=false cancels the change.
+command returns when all nodes send encrypted, and refuse other packets. --encrypt=false
+turns it off in the same way, except for networks with --opt encrypted. Either reverses the other.
 
 With --mesh the nodes move into the mesh one after the other, and the command waits for the
 last. Each first checks that it reaches all others there. Tasks continue.`,
@@ -129,11 +129,15 @@ func setAutolock(ctx context.Context, c *cli.Env, on bool) error {
 
 func setEncrypt(ctx context.Context, c *cli.Env, on, detach bool, wait time.Duration) error {
 	_, err := c.Control().EncryptCluster(ctx, &shoalv1.EncryptClusterRequest{Cancel: !on})
-	if err != nil || !on || detach {
+	if err != nil || detach {
 		return err
 	}
-	defer c.Progress("Waiting until all nodes encrypt all networks")()
-	if err = c.API().AwaitClusterEncrypted(ctx, wait); errors.Is(err, client.ErrEncrypting) {
+	progress, await := "Waiting until all nodes encrypt all networks", c.API().AwaitClusterEncrypted
+	if !on {
+		progress, await = "Waiting until all nodes have turned encryption off", c.API().AwaitClusterUnencrypted
+	}
+	defer c.Progress(progress)()
+	if err = await(ctx, wait); errors.Is(err, client.ErrEncrypting) {
 		return cli.Pending("the cluster: %w", err)
 	}
 	return err

@@ -35,7 +35,7 @@ type usedNetworkJSON struct {
 	view.NetworkJSON
 	Services []networkService `json:"services"`
 	Tasks    []networkTask    `json:"tasks"`
-	// EncryptingWaits is what the next step waits for, while the network turns encryption on.
+	// EncryptingWaits is what the next step waits for, while the network turns encryption on or off.
 	EncryptingWaits []string `json:"encrypting_waits,omitempty"`
 }
 

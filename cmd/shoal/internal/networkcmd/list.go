@@ -37,7 +37,7 @@ func netLs(c *cli.Env) *cobra.Command {
 			}},
 			{Head: "POLICY", Wide: true, Text: func(n network) string { return cmp.Or(n.Policy, spec.PolicyAllow) }},
 			{Head: "ENCRYPTED", Wide: true, Text: func(n network) string {
-				if n.Encrypting != "" && !n.Encrypted {
+				if changes := n.GetEncrypting() != "" || n.GetDecrypting() != ""; changes && !n.GetEncrypted() {
 					return "pending"
 				}
 				return fmt.Sprint(n.Encrypted)

@@ -18,10 +18,10 @@ func netUpdate(c *cli.Env) *cobra.Command {
 	var opts []string
 	var attachable, detach bool
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "update NETWORK", Short: "Turn encryption on for a network, or change who may join it", Args: cli.Exactly(1),
+	cmd := &cobra.Command{Use: "update NETWORK", Short: "Turn a network's encryption on or off, or change who may join it", Args: cli.Exactly(1),
 		Long: `Update turns encryption on for an overlay network. Its tasks and connections continue. The
 command returns when all nodes send the network's packets encrypted, and refuse others.
-Until a node sends that way, --opt encrypted=false cancels the change.
+An admin turns it off in the same way with --opt encrypted=false. Either reverses the other.
 
 --attachable opens the network to the containers of workers. --attachable=false closes it, once
 none of them runs there.`,
@@ -54,9 +54,13 @@ none of them runs there.`,
 			if err != nil {
 				return err
 			}
-			if on && !detach {
-				done := c.Progress("Waiting until all nodes encrypt the network")
-				err = c.API().AwaitNetworkEncrypted(cmd.Context(), id, wait)
+			progress, await := "Waiting until all nodes encrypt the network", c.API().AwaitNetworkEncrypted
+			if !on {
+				progress, await = "Waiting until all nodes have turned the network's encryption off", c.API().AwaitNetworkUnencrypted
+			}
+			if !detach {
+				done := c.Progress(progress)
+				err = await(cmd.Context(), id, wait)
 				if done(); errors.Is(err, client.ErrEncrypting) {
 					return cli.Pending("network %s: %w", args[0], err)
 				} else if err != nil {

@@ -130,3 +130,15 @@ func encrypt(g *generator) {
 		g.later(func() { g.admin("net rotate-keys") })
 	}
 }
+
+// decrypt turns encryption on, and off again for the cluster and for a stack's network. A change may be reversed midway.
+func decrypt(g *generator) {
+	encrypt(g)
+	s := g.stack()
+	g.admin("cluster update --encrypt=true %s", pick(g, "", "--detach"))
+	g.admin("cluster update --encrypt=false %s", pick(g, "", "--detach"))
+	g.admin("net update --opt=encrypted=false %s %s_default", pick(g, "", "--detach"), s.Team)
+	if g.oneIn(2) {
+		g.deploy(s) // its file may ask for encryption
+	}
+}

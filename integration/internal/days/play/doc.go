@@ -10,7 +10,7 @@
 //  3. After a command succeeds, the cluster comes to run what it said, and virtual IPs lead to exactly the healthy
 //     replicas or backends. After an error nothing has changed, unless the error says so. A completed job has run, and
 //     doesn't run again. One with a schedule doesn't start early. Encryption completes while all nodes are up, and
-//     stays on.
+//     stays on until an admin turns it off.
 //  4. Shoal removes no image or data that a service needs.
 //  5. A planned step leaves as many healthy replicas as the update settings require. Changing routes, floating
 //     addresses, encryption or cluster settings stops none, and neither does an update to an image that doesn't exist.

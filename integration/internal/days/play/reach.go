@@ -80,16 +80,16 @@ func (r reach) lines() (lines []string) {
 		lines = append(lines, fmt.Sprint("address ", name, " on ", r.holders[name]))
 	}
 	for name, n := range r.networks {
-		lines = append(lines, fmt.Sprint("network ", name, " encrypted=", n.Encrypted, " ", n.Encrypting))
+		lines = append(lines, fmt.Sprint("network ", name, " encrypted=", n.Encrypted, " ", n.Encrypting, n.GetDecrypting()))
 	}
 	return lines
 }
 
 // settings describes what only commands change of networks, floating addresses and the cluster.
 func (r reach) settings() string {
-	all := []any{r.cluster.GetAutolock(), r.cluster.GetSettings().GetTaskHistory(), r.cluster.GetCluster().GetEncrypt() || r.cluster.GetEncrypting() != ""}
+	all := []any{r.cluster.GetAutolock(), r.cluster.GetSettings().GetTaskHistory(), endsEncrypted(r.cluster.GetCluster().GetEncrypt(), r.cluster)}
 	for _, name := range slices.Sorted(maps.Keys(r.networks)) {
-		all = append(all, name, r.networks[name].Encrypted || r.networks[name].Encrypting != "")
+		all = append(all, name, endsEncrypted(r.networks[name].GetEncrypted(), r.networks[name]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.addresses)) {
 		all = append(all, name, r.addresses[name].Constraints, r.addresses[name].Moves)
@@ -104,14 +104,28 @@ func (r reach) onLAN(id string) bool {
 	})
 }
 
-// encrypting returns what is turning encryption on: networks, and the cluster.
+// converting is a network or the cluster.
+type converting interface {
+	GetEncrypting() string
+	GetDecrypting() string
+}
+
+// hasSteps reports whether a network or the cluster is turning encryption on or off.
+func hasSteps(c converting) bool { return c.GetEncrypting() != "" || c.GetDecrypting() != "" }
+
+// endsEncrypted reports whether a network or the cluster is encrypted once its steps have ended.
+func endsEncrypted(now bool, c converting) bool {
+	return c.GetDecrypting() == "" && (now || c.GetEncrypting() != "")
+}
+
+// encrypting returns what is turning encryption on or off: networks, and the cluster.
 func (r reach) encrypting() (names []string) {
 	for name, n := range r.networks {
-		if n.Encrypting != "" {
+		if hasSteps(n) {
 			names = append(names, name)
 		}
 	}
-	if r.cluster.GetEncrypting() != "" {
+	if hasSteps(r.cluster) {
 		names = append(names, "cluster")
 	}
 	return names
@@ -119,7 +133,7 @@ func (r reach) encrypting() (names []string) {
 
 // encrypts reports whether the step's command may wait for encryption.
 func (t *turn) encrypts() bool {
-	return t.action == "net update" || t.action == "stack deploy" || t.Has("--encrypt=true")
+	return t.action == "net update" || t.action == "stack deploy" || t.Flag("encrypt") != ""
 }
 
 // mayHold reports whether a node can hold a floating address.
@@ -148,16 +162,20 @@ func (t *turn) checkReach() {
 	t.checkEncryption()
 }
 
-// checkEncryption checks that a change to encryption ends while all nodes are on, and is never undone.
+// checkEncryption checks that a change of encryption ends while all nodes are on, and that only a command for that turns it off.
 func (t *turn) checkEncryption() {
 	for _, name := range t.now.encrypting() {
 		if !t.now.absent() {
 			t.report("3/encryption-hangs", name, nil, "%s %s", t.now.networks[name].GetEncryptingWaits(), t.now.cluster.EncryptingWaits)
 		}
 	}
-	all := t.now.cluster.GetCluster().GetEncrypt() && t.now.cluster.Encrypting == ""
+	all := t.now.cluster.GetCluster().GetEncrypt() && !hasSteps(t.now.cluster)
 	for name, n := range t.now.networks {
-		if was := t.before.networks[name]; !n.Encrypted && (was.GetEncrypted() && was.Id == n.Id || all && n.Driver == spec.DriverOverlay) {
+		was := t.before.networks[name]
+		_, own := was.GetOptions()[spec.OptEncrypted]
+		turnedOff := was.GetDecrypting() != "" || t.Has("--opt=encrypted=false") || t.Has("--encrypt=false") && !own
+		stays := was.GetEncrypted() && was.GetId() == n.GetId() && !turnedOff
+		if must := stays || all && n.GetDriver() == spec.DriverOverlay; must && !n.GetEncrypted() {
 			t.report("3/unencrypted", name, nil, "the network or the cluster was encrypted")
 		}
 	}
@@ -220,12 +238,12 @@ func (t *turn) checkReachDone() {
 		t.want(t.args[0], "exists", t.now.networks[t.args[0]] != nil, t.action == "net create")
 	case "net update":
 		n := t.now.networks[t.args[0]]
-		t.want(t.args[0], "encrypted", n.GetEncrypted() || t.Detached() && n.GetEncrypting() != "", true)
+		t.want(t.args[0], "encrypted", endsEncrypted(n.GetEncrypted(), n), !t.Has("--opt=encrypted=false"))
 	case "cluster update":
 		c := t.now.cluster
 		for flag, got := range map[string]any{
 			"autolock": c.GetAutolock(), "task-history-limit": c.GetSettings().GetTaskHistory(),
-			"encrypt": c.GetCluster().GetEncrypt() || t.Detached() && c.Encrypting != "",
+			"encrypt": endsEncrypted(c.GetCluster().GetEncrypt(), c),
 		} {
 			if want := t.Flag(flag); want != "" {
 				t.want("cluster", flag, got, want)

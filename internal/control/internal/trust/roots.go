@@ -60,7 +60,7 @@ func Info(t *state.Trust) *shoalv1.Trust {
 	for _, k := range t.Gossip {
 		out.GossipKeys = append(out.GossipKeys, &shoalv1.GossipKey{Generation: k.Generation, Key: k.Key, Primary: k.Primary})
 	}
-	if t.Encryption.On() {
+	if t.Encryption.On() || t.Encryption.Planned {
 		out.Encryption = api.Encryption(t.Encryption)
 	}
 	return out

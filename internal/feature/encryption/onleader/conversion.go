@@ -1,5 +1,5 @@
 // Package onleader rotates the keys of encrypted networks, and takes the steps in which networks and clusters turn
-// encryption on.
+// encryption on or off.
 //
 // The steps are in Raft, so a new leader goes on where the last one was. A step is due when every node has reported that
 // it has completed the one before. That includes nodes that are down: their kernels may still send.
@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -73,26 +74,59 @@ func (s *Steps) Hear(n spec.Node, r *shoalv1.ReportRequest) {
 
 // Network returns what the next step of a network waits for; nothing if it has none, or if that is due.
 func (s *Steps) Network(st *state.State, n spec.Network) []string {
-	if n.Encrypting == "" {
+	if !n.Changes() {
 		return nil
 	}
-	if n.Encrypting == spec.EncryptAccept && st.Encryption().All == spec.EncryptAccept {
+	if held(n, st.Encryption()) {
 		return s.Cluster(st)
 	}
-	return s.waits(st, n.ID, n.Encrypting, n.Version)
+	return s.waits(st, stepOf(n))
+}
+
+// step is the step that a network or the cluster is in.
+type step struct {
+	network string // ID; "" is the cluster
+	name    string
+	index   uint64
+	trial   string // see spec.Network.Trial
+	level   int    // that nodes need
+}
+
+func stepOf(n spec.Network) step {
+	out := step{network: n.ID, name: cmp.Or(n.Encrypting, n.Decrypting), index: n.Version, trial: n.Trial()}
+	if n.Decrypting != "" {
+		out.level = levels.V1_2
+	}
+	return out
+}
+
+func stepOfCluster(e spec.Encryption) step {
+	out := step{name: cmp.Or(e.Encrypting(), e.Off), index: e.AllVersion, trial: e.Trial()}
+	if e.Planned || e.Off != "" {
+		out.level = levels.V1_2
+	}
+	return out
+}
+
+// isFirst reports whether a step is the first of its direction.
+func isFirst(on, off string) bool { return on == spec.EncryptAccept || off == spec.DecryptTry }
+
+// held reports whether a network takes its first step together with the cluster.
+func held(n spec.Network, e spec.Encryption) bool {
+	return isFirst(e.All, e.Off) && n.Encrypting == e.All && n.Decrypting == e.Off
 }
 
 // Cluster is Network for the cluster. Its first step waits for all networks, so that all can still be cancelled.
 func (s *Steps) Cluster(st *state.State) []string {
 	e := st.Encryption()
-	if e.All == "" || e.All == spec.EncryptDone {
+	if !e.Changes() {
 		return nil
 	}
-	if out := s.waits(st, "", e.All, e.AllVersion); len(out) > 0 {
+	if out := s.waits(st, stepOfCluster(e)); len(out) > 0 {
 		return out
 	}
 	for _, n := range st.Conversions().Networks() {
-		if out := s.waits(st, n.ID, n.Encrypting, n.Version); len(out) > 0 && (e.All != spec.EncryptAccept || n.Encrypting == e.All) {
+		if out := s.waits(st, stepOf(n)); len(out) > 0 && (!isFirst(e.All, e.Off) || held(n, e)) {
 			return out
 		}
 	}
@@ -103,24 +137,28 @@ func (s *Steps) Cluster(st *state.State) []string {
 }
 
 // waits returns which nodes haven't completed a step, and why.
-func (s *Steps) waits(st *state.State, id, step string, index uint64) (out []string) {
+func (s *Steps) waits(st *state.State, at step) (out []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	needsKeys := at.trial == spec.TrialNetwork.ID
 	for _, n := range st.Nodes() {
-		p, unable := s.nodes[n.ID], st.Conversions().Unable(id, n)
+		p, unable := s.nodes[n.ID], st.Conversions().Unable(at.network, n)
 		_, hasKey := spec.ToPeerKeys(n.EncryptionKeys).Of(st.Encryption().Use)
-		switch why := cmp.Or(p.waits[id], p.rest); {
+		lacksKey := n.Encrypts && !hasKey && !spec.InMesh(n.Addr)
+		switch why := cmp.Or(p.waits[at.network], p.rest); {
 		case len(out) == maxWaits:
 			return out
 		case n.Status != spec.NodeReady:
 			out = append(out, fmt.Sprintf("node %s is down: start it, or remove it with %s", n.Name, advice.RemoveDownNode.For(n.Name)))
-		case unable != "" && step == spec.EncryptAccept:
+		case n.Level < at.level:
+			out = append(out, fmt.Sprintf("node %s runs a version below feature level %d: upgrade shoal there", n.Name, at.level))
+		case unable != "" && needsKeys:
 			out = append(out, unable)
-		case p.applied < index:
-			out = append(out, fmt.Sprintf("node %s hasn't applied the step %s yet", n.Name, step))
+		case p.applied < at.index:
+			out = append(out, fmt.Sprintf("node %s hasn't applied the step %s yet", n.Name, at.name))
 		case why != "":
 			out = append(out, fmt.Sprintf("node %s: %s", n.Name, why))
-		case n.Encrypts && !hasKey && !spec.InMesh(n.Addr) && step == spec.EncryptAccept:
+		case needsKeys && lacksKey:
 			out = append(out, fmt.Sprintf("node %s has no key yet", n.Name))
 		}
 	}
@@ -130,15 +168,14 @@ func (s *Steps) waits(st *state.State, id, step string, index uint64) (out []str
 // due returns the steps that can be taken now.
 func (s *Steps) due(st *state.State) (out []*state.Convert) {
 	e := st.Encryption()
-	if !e.Converts {
+	if !e.Converts && !e.Planned {
 		return nil
 	}
-	if e.All != "" && e.All != spec.EncryptDone && len(s.Cluster(st)) == 0 {
-		out = append(out, &state.Convert{Step: e.AllVersion})
+	if e.Changes() && len(s.Cluster(st)) == 0 {
+		out = append(out, &state.Convert{Step: e.AllVersion, Now: time.Now().UnixMilli()})
 	}
 	for _, n := range st.Conversions().Networks() {
-		held := n.Encrypting == spec.EncryptAccept && e.All == spec.EncryptAccept
-		if !held && len(s.Network(st, n)) == 0 {
+		if !held(n, e) && len(s.Network(st, n)) == 0 {
 			out = append(out, &state.Convert{Network: n.ID, Step: n.Version})
 		}
 	}
@@ -157,13 +194,13 @@ func (s *Steps) Lead(ctx context.Context) {
 		s.h.Read(func(st *state.State) { due = s.due(st) })
 		for _, c := range due {
 			if _, err := s.h.Propose(ctx, state.Command{Convert: c}); err != nil && ctx.Err() == nil {
-				s.h.Log.Warn("can't take the next step that turns encryption on; retrying", "network", c.Network, "error", err)
+				s.h.Log.Warn("can't take the next step that turns encryption on or off; retrying", "network", c.Network, "error", err)
 			}
 		}
 	}
 }
 
-// EncryptNetwork begins or cancels the steps that turn a network's encryption on.
+// EncryptNetwork begins the steps that turn a network's encryption on or off.
 func (s *Steps) EncryptNetwork(ctx context.Context, req *shoalv1.EncryptNetworkRequest) (*shoalv1.EncryptNetworkResponse, error) {
 	if req.GetRef() == "" {
 		return nil, leader.Invalid(errors.New("the network is missing: give its name or ID"))

@@ -39,10 +39,10 @@ type Config struct {
 
 	Joins   bool                   // the node offers no encrypted networks before Prove has succeeded
 	InMesh  bool                   // the mesh encrypts for the node, which has no keys of its own
-	All     bool                   // the cluster encrypts all networks
+	All     bool                   // the cluster encrypted all networks when the node joined
 	Keys    func() spec.Encryption // returns which keys the cluster uses
 	Overlay Overlay
-	Changed func() // is called when the node has other keys, or has got further with a step that turns encryption on
+	Changed func() // is called when the node has other keys, or has got further with a step that turns encryption on or off
 
 	// These are for such steps, and may be nil.
 	View       func() *spec.View
@@ -56,13 +56,15 @@ type Status struct {
 	encrypts  encrypts
 	announced atomic.Pointer[spec.PeerKeys] // as last seen in the kernel
 	unproven  atomic.Bool
-	trial     trial
-	tries     chan struct{} // size 1; starts a trial
+	trials    map[string]*trial // by the ID of their network
 }
 
 // New returns the Status of a node.
 func New(cfg Config) *Status {
-	s := &Status{cfg: cfg, tries: make(chan struct{}, 1)}
+	s := &Status{cfg: cfg, trials: map[string]*trial{}}
+	for _, n := range []spec.Network{spec.TrialNetwork, spec.PlainTrialNetwork} {
+		s.trials[n.ID] = &trial{network: n, due: make(chan struct{}, 1)}
+	}
 	s.unproven.Store(cfg.Joins)
 	return s
 }
@@ -172,6 +174,10 @@ func (s *Status) Text() (text string, ok bool) {
 		text += map[string]string{"kernel": " in the kernel", "userspace": " in userspace"}[s.cfg.WireGuardKind()]
 	}
 	switch e := s.cfg.Keys(); {
+	case e.Off != "":
+		return text + " (it is being turned off for the cluster)", true
+	case e.Planned:
+		return text + " (it will be turned on for all networks, because a node has a public address)", true
 	case !e.On() || e.PlainRelay && e.All == "":
 		return text + " (no network is encrypted)", true
 	case s.all():
@@ -188,7 +194,7 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	defer s.checkSteps(r)
 	text, ok := s.Text()
 	switch {
-	case !ok && s.cfg.Keys().On() && (needed(n) || s.all()):
+	case !ok && s.cfg.Keys().On() && (s.needed(n) || s.all()):
 		r.Add("encryption", doctor.Warn(text, ""))
 		return
 	case !ok:
@@ -219,21 +225,23 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 }
 
 // needed reports whether the cluster may have an encrypted network. Its keys outlast the last one.
-func needed(n *doctor.Node) bool {
+func (s *Status) needed(n *doctor.Node) bool {
 	if n.Cluster == nil {
 		return true
 	}
 	if c := n.Cluster(); c.HasAll {
 		return slices.ContainsFunc(c.Networks, (*shoalv1.Network).GetEncrypted)
 	}
-	return n.Self.Cluster.Encrypt // the managers' doctor and the services' tasks tell of the others
+	return s.all() // the managers' doctor and the services' tasks tell of the others
 }
 
 // Observed wakes the reports when the node has other keys: nobody can send to it before the
 // others know them. It also starts a trial that is due.
 func (s *Status) Observed() {
-	if v := s.view(); v != nil && v.HasTrial() {
-		wake.Up(s.tries)
+	for id, t := range s.trials {
+		if v := s.view(); v != nil && v.Tries(id) {
+			wake.Up(t.due)
+		}
 	}
 	seen := s.cfg.Overlay.Seen()
 	if seen == nil {

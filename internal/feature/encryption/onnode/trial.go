@@ -34,9 +34,13 @@ func Opens[P Prober](open func(netns string) (P, error)) func(netns string) (Pro
 	return func(netns string) (Prober, error) { return open(netns) }
 }
 
-// trial knows which nodes have answered on spec.TrialNetwork.
+// trial knows which nodes have answered on a trial network.
 type trial struct {
+	network spec.Network
+	due     chan struct{} // size 1; starts the trial
+
 	mu       sync.Mutex
+	step     uint64              // the cluster's AllVersion that the answers count for
 	answered map[netip.Addr]bool // by router address
 }
 
@@ -69,26 +73,41 @@ func (t *trial) hear(from netip.Addr) bool {
 	return first
 }
 
+// follow forgets the answers at each new step of the cluster, because a firewall may have changed during the last one.
+func (t *trial) follow(v *spec.View) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.step != v.Encryption.AllVersion {
+		t.step, t.answered = v.Encryption.AllVersion, nil
+	}
+}
+
 func (t *trial) forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.answered = nil
 }
 
-// Run tries WireGuard whenever a network of this node is about to send through it, until ctx ends.
+// Run tries WireGuard or plain VXLAN whenever a network of this node is about to send that way, until ctx ends.
 func (s *Status) Run(ctx context.Context) {
-	for s.cfg.OpenProber != nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.tries:
-			s.try(ctx)
-		}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, t := range s.trials {
+		wg.Go(func() {
+			for s.cfg.OpenProber != nil {
+				select {
+				case <-ctx.Done():
+					return
+				case <-t.due:
+					s.try(ctx, t)
+				}
+			}
+		})
 	}
 }
 
-// try asks the silent partners for an echo as long as the node has spec.TrialNetwork.
-func (s *Status) try(ctx context.Context) {
+// try asks the silent partners for an echo as long as the node has a trial's network.
+func (s *Status) try(ctx context.Context, t *trial) {
 	var conn Prober
 	shut := func() {
 		if conn != nil {
@@ -97,24 +116,25 @@ func (s *Status) try(ctx context.Context) {
 		}
 	}
 	defer shut()
-	defer s.trial.forget()
+	defer t.forget()
 	for tick := 0; sleep.For(ctx, trialTick); tick++ {
 		v := s.cfg.View()
-		if v == nil || !v.HasTrial() {
+		if v == nil || !v.Tries(t.network.ID) {
 			return
 		}
+		t.follow(v)
 		if conn == nil {
-			opened, err := s.cfg.OpenProber(spec.OverlayNetns(v.Instance, spec.TrialNetwork))
+			opened, err := s.cfg.OpenProber(spec.OverlayNetns(v.Instance, t.network))
 			if err != nil {
 				continue // the overlay has yet to make the namespace, or reports why it can't
 			}
 			conn, tick = opened, 0
 		}
 		news := false
-		if conn.Check() != nil || conn.Read(func(from netip.Addr, _ uint16) { news = s.trial.hear(from) || news }) != nil {
+		if conn.Check() != nil || conn.Read(func(from netip.Addr, _ uint16) { news = t.hear(from) || news }) != nil {
 			shut()
 		} else if tick%trialSend == 0 {
-			for _, p := range s.trial.silent(tried(v)) {
+			for _, p := range t.silent(tried(v, t.network.ID)) {
 				_ = conn.Send(spec.RouterAddr(p.Number), uint16(tick)) // the node stays silent
 			}
 		}
@@ -124,13 +144,13 @@ func (s *Status) try(ctx context.Context) {
 	}
 }
 
-// tried returns the partners on all networks that are in their first step.
-func tried(v *spec.View) (out []spec.Peer) {
-	if v.Encryption.All == spec.EncryptAccept {
+// tried returns the partners on all networks whose step waits for a trial network.
+func tried(v *spec.View, trial string) (out []spec.Peer) {
+	if v.Encryption.Trial() == trial {
 		return partners(v, nil)
 	}
 	for i := range v.Networks {
-		if v.Networks[i].Encrypting == spec.EncryptAccept {
+		if v.Networks[i].Trial() == trial {
 			out = append(out, partners(v, &v.Networks[i])...)
 		}
 	}

@@ -47,6 +47,7 @@ var finders = []struct {
 	{"other-copies", eachService(Cluster.otherCopies)},
 	{"shared-storage", eachService(Cluster.sharedStorage)},
 	{"mesh-isolation", Cluster.meshIsolation},
+	{"encryption", Cluster.encryption},
 	{"update-order", Cluster.updateOrders},
 	{"kept-names", Cluster.keptNames},
 	{"short-names", Cluster.shortNames},

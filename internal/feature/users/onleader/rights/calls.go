@@ -36,7 +36,7 @@ func (s *Scope) check(request any) (err error) {
 		if r.Ref = n.ID; err != nil {
 			return err
 		}
-		if r.Cancel { // it may be an admin's change
+		if r.Cancel { // only admins turn encryption off
 			return s.unclassified()
 		}
 		return s.mustOwn("network", n.Name, n.Labels)
