@@ -106,7 +106,9 @@ static __always_inline __u32 digest(const __be32 a[4])
 
 static __always_inline bool is_published(__u16 port)
 {
-	return ports[port / 8] >> (port % 8) & 1;
+	__u32 byte = port / 8;
+	barrier_var(byte); // keeps the remainder below: the verifier of Linux 6.1 loses a port's range when its bytes are swapped
+	return ports[byte % sizeof(ports)] >> (port % 8) & 1;
 }
 
 // origin_of stands for the place of a sighting. A scanner gives all its packets the same numbers, but each one comes by
@@ -161,6 +163,14 @@ static __always_inline bool is_another(const struct connection *c, const struct 
 	if (s->tuple.protocol == IPPROTO_UDP)
 		return !back && (__s64)(s->at - c->began) > (__s64)(5 * SECOND);
 	return s->flags == SYN && s->seq != c->first;
+}
+
+// may_be_followed tells whether a packet has the tuple or the numbers of a followed connection.
+static __always_inline bool may_be_followed(const struct sighting *s)
+{
+	__u32 key = slot(s->seq + s->ack);
+	const struct number *n = bpf_map_lookup_elem(&numbers, &key);
+	return (n && n->seq == s->seq && n->ack == s->ack) || bpf_map_lookup_elem(&sides, &s->tuple);
 }
 
 // follow reports a sighting if its connection is followed. With may_begin, it can be the connection's first one.

@@ -98,6 +98,12 @@ union transport {
 	__be32 w[4];
 };
 
+// peek_transport reads the first 8 bytes of a transport header, and all of t if the packet has that many.
+static __always_inline bool peek_transport(const struct cursor *c, union transport *t)
+{
+	return peek(c, t, sizeof(*t)) || peek(c, t, 8);
+}
+
 static __always_inline bool is_error(const struct sighting *s, __u8 type)
 {
 	// Unreachable, too big, or out of hops.
@@ -108,8 +114,8 @@ static __always_inline bool is_error(const struct sighting *s, __u8 type)
 // it quotes. It leaves the cursor at the transport header.
 static __always_inline bool read_packet(struct cursor *c, struct sighting *s, bool in_host)
 {
-	union transport t;
-	if (!read_ip(c, s) || !peek(c, &t, 8))
+	union transport t = {};
+	if (!read_ip(c, s) || !peek_transport(c, &t))
 		return false;
 	bool tunnel = in_host && s->tuple.protocol == IPPROTO_UDP && bpf_ntohs(t.h[1]) == vxlan_port;
 	if (tunnel || is_error(s, t.b[0])) {
@@ -124,7 +130,7 @@ static __always_inline bool read_packet(struct cursor *c, struct sighting *s, bo
 			s->reason = t.b[0] << 8 | t.b[1];
 		}
 		c->at += tunnel ? VXLAN_HEADERS : 8;
-		if (!read_ip(c, s) || !peek(c, &t, 8))
+		if (!read_ip(c, s) || !peek_transport(c, &t))
 			return false;
 	}
 	s->tuple.src_port = bpf_ntohs(t.h[0]);
@@ -133,7 +139,7 @@ static __always_inline bool read_packet(struct cursor *c, struct sighting *s, bo
 	case IPPROTO_TCP:
 		if (s->kind == REJECTED)
 			return true;
-		if (!peek(c, &t, 16))
+		if (c->at + sizeof(t) > c->end)
 			return false;
 		__u32 header = (t.b[12] >> 4) * 4;
 		s->flags = t.b[13] & (FIN | SYN | RST | ACK);

@@ -70,7 +70,7 @@ struct sk_buff {
 	struct net_device *dev;
 	struct sock *sk;
 	unsigned long _skb_refdst;
-	unsigned int len, tail;
+	unsigned int len, data_len, tail;
 	__be16 protocol;
 	__u8 pkt_type : 3;
 	__u16 network_header, mac_header;

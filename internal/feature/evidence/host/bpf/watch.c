@@ -117,6 +117,13 @@ static __always_inline bool concerns_host(const struct sk_buff *skb, struct sigh
 	return true;
 }
 
+// may_be_request tells whether a TCP packet may be a request of the proxy, on a connection that it has kept.
+static __always_inline bool may_be_request(const struct sighting *s, __u8 place)
+{
+	bool leaves_host = place == HOST && s->kind == SENT && !s->peer[3];
+	return leaves_host && s->length > 1 && !is_published(s->tuple.src_port);
+}
+
 // may_begin tells whether a connection is worth following from this packet on.
 static __always_inline bool may_begin(const struct sk_buff *skb, struct cursor *c, struct sighting *s, __u8 place)
 {
@@ -124,8 +131,7 @@ static __always_inline bool may_begin(const struct sk_buff *skb, struct cursor *
 	if (s->kind == REJECTED)
 		return false;
 	if (tcp && s->flags != SYN) {
-		// A request of the proxy, on a connection that it has kept.
-		if (place == HOST && s->kind == SENT && s->length > 1 && !is_published(s->tuple.src_port))
+		if (may_be_request(s, place))
 			return concerns_host(skb, s) && s->notes & BY_PROXY;
 		if (s->kind != DROPPED || s->notes & DELIVERED || !(s->length || s->flags & SYN))
 			return false;
@@ -139,15 +145,36 @@ static __always_inline bool may_begin(const struct sk_buff *skb, struct cursor *
 	return !loopback && (tcp || s->tuple.protocol == IPPROTO_UDP) && (place != HOST || concerns_host(skb, s));
 }
 
-// see handles a packet in one of the node's namespaces.
+// cursor_at returns a cursor at a packet's IP header. Each BPF_CORE_READ is a call, so it needs only one.
+static __always_inline struct cursor cursor_at(const struct sk_buff *skb, bool received)
+{
+	if (received) {
+		const __u8 *data = BPF_CORE_READ(skb, data);
+		return (struct cursor){data, data + (skb->len - skb->data_len)};
+	}
+	const __u8 *head = BPF_CORE_READ(skb, head);
+	return (struct cursor){head + skb->network_header, head + skb->tail};
+}
+
+// is_routine tells whether a packet at a device is TCP that neither begins a connection nor belongs to a followed one.
+// Most packets are, and the rest of their sightings would cost as much again.
+static __always_inline bool is_routine(const struct sighting *s, __u8 place)
+{
+	if (s->tuple.protocol != IPPROTO_TCP || s->flags == SYN || s->kind == REJECTED)
+		return false;
+	return !may_be_request(s, place) && !may_be_followed(s);
+}
+
+// see handles a packet in one of the node's namespaces. Only a dropped packet comes with its device.
 static __always_inline int see(const struct sk_buff *skb, const struct net_device *dev, struct sighting *s, __u8 place)
 {
-	const __u8 *head = BPF_CORE_READ(skb, head);
-	struct cursor c = {s->kind == RECEIVED ? BPF_CORE_READ(skb, data) : head + skb->network_header, head + skb->tail};
-	const __u8 *frame = c.at - ETH_HLEN;
 	bool received = s->kind == RECEIVED, framed = s->kind != DROPPED;
-	if (!read_packet(&c, s, place == HOST))
+	struct cursor c = cursor_at(skb, received);
+	const __u8 *frame = c.at - ETH_HLEN;
+	if (!read_packet(&c, s, place == HOST) || (framed && is_routine(s, place)))
 		return 0;
+	if (framed)
+		dev = BPF_CORE_READ(skb, dev);
 	// Switches flood some frames to all machines.
 	if (place == HOST && (received || !framed) && BPF_CORE_READ_BITFIELD_PROBED(skb, pkt_type) == PACKET_OTHERHOST &&
 	    !bpf_map_lookup_elem(&on_lan, s->tuple.dst)) {
@@ -175,7 +202,7 @@ static __always_inline int tap(const struct sk_buff *skb, __u8 kind)
 	if (!place || !is_ip(skb))
 		return 0;
 	struct sighting s = {.netns = netns, .kind = kind};
-	see(skb, BPF_CORE_READ(skb, dev), &s, place);
+	see(skb, NULL, &s, place);
 	if (s.flags & SYN || (s.length && s.length < SHORT))
 		count_run(MESSAGE - BULK);
 	return 0;
