@@ -39,17 +39,19 @@ func correctAnswers(rs *nft.Ruleset, asked, answered reserved.Hook, links ...net
 	change := func(op uint32, server expr.Any) nft.Rule {
 		return nft.Of(server, &expr.Dynset{SrcRegKey: key, SrcRegData: value, SetName: mapAsked, Operation: op})
 	}
+	// All VXLAN passes both chains, and a device's name costs more than an address. So a packet meets one name at most.
 	way, udp := overlay.HostPrefix+"*", r(nft.NFProto(v6), nft.L4Proto(unix.IPPROTO_UDP))
 
 	// An update keeps an element's value, so a new flow first removes the element of an earlier flow with its ports.
 	first := nft.CTBits(expr.CtKeySTATUS, ipsConfirmed, expr.CmpOpEq)
 	rs.Chains = append(rs.Chains, nft.At(asked,
-		r(nft.IIF(way), udp, first, question, change(nft.DynsetDelete, nft.LoadDst(v6, value))),
-		r(nft.IIF(way), udp, question, change(unix.NFT_DYNSET_OP_UPDATE, nft.LoadDst(v6, value)))))
+		r(nft.IIFNot(way), nft.Accept),
+		r(udp, first, question, change(nft.DynsetDelete, nft.LoadDst(v6, value))),
+		r(udp, question, change(unix.NFT_DYNSET_OP_UPDATE, nft.LoadDst(v6, value)))))
 
 	var out []nft.Rule
 	for _, p := range links {
-		out = append(out, r(nft.OIF(way), udp, saddr(p),
+		out = append(out, r(saddr(p), nft.L4Proto(unix.IPPROTO_UDP), nft.OIF(way),
 			answer, nft.Of(&expr.Lookup{SourceRegister: key, DestRegister: 1, IsDestRegSet: true, SetName: mapAsked}, storeSource(v6)),
 			answer, change(unix.NFT_DYNSET_OP_UPDATE, nft.LoadSrc(v6, value))))
 	}

@@ -241,7 +241,7 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			nft.At(reserved.Loopback, r(daddr(loopback), nft.IIF(way), nft.Drop), f.steerAnswers()),
 			nft.At(reserved.Publish, append([]nft.Rule{r(daddr(loopback), nft.Return)}, translate...)...),
 			nft.At(reserved.PublishUs, us...),
-			nft.At(reserved.Private, r(nft.OIF(way), f.daddrIn(setPrivate), ctNotDNAT, f.reject())),
+			nft.At(reserved.Private, r(ctNotDNAT, nft.OIF(way), f.daddrIn(setPrivate), f.reject())), // untracked VXLAN ends at the first match
 			nft.At(reserved.SNAT, post...),
 		},
 	}
