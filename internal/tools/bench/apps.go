@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/shoalnet/shoal/internal/lab"
 )
@@ -18,7 +17,6 @@ const (
 	wayWireGuard = "plain WireGuard"
 	wayEncrypted = "encrypted"
 	wayMesh      = "mesh"
-	wayIPsec     = "Swarm's encrypted"
 )
 
 // Titles of their tables.
@@ -31,13 +29,11 @@ const (
 type apps struct {
 	*bench
 	programs
-	guest     bool // of scripts/vm/run: its kernel has IPVS, WireGuard and IPsec
-	labs      []*lab.Lab
-	swarm     swarm
-	tunnels   tunnels
-	ways      []way
-	addresses map[string]string // of the servers of ways to names, by the name of the way
-	got       samples
+	labs    []*lab.Lab
+	swarm   swarm
+	tunnels tunnels
+	ways    []way
+	got     samples
 }
 
 // apps measures some parts of what applications get.
@@ -46,11 +42,10 @@ func (b *bench) apps(parts []string) (err error) {
 		_, err := b.database()
 		return err
 	}
-	a := &apps{bench: b, guest: b.dataPath != "nft", addresses: map[string]string{}, got: samples{}}
-	a.small = a.guest
-	all := map[string]func() error{"programs": a.measurePrograms, "crowds": a.measureCrowds, "counts": a.measureCounts, "ciphers": a.measureCiphers}
+	a := &apps{bench: b, got: samples{}}
+	all := map[string]func() error{"programs": a.measurePrograms, "crowds": a.measureCrowds, "ciphers": a.measureCiphers}
 	if i := slices.IndexFunc(parts, func(part string) bool { return all[part] == nil }); i >= 0 {
-		return fmt.Errorf("-apps %s: use programs, crowds, counts or ciphers", parts[i])
+		return fmt.Errorf("-apps %s: use programs, crowds or ciphers", parts[i])
 	}
 	defer func() { err = errors.Join(err, a.end()) }()
 	var database string
@@ -91,7 +86,7 @@ func (a *apps) startLab(in *bench, meshed bool) error {
 	return err
 }
 
-// startOwn makes Shoal's ways. They come last, because their agents would slow the swarm's start in a guest.
+// startOwn makes Shoal's ways.
 func (a *apps) startOwn() error {
 	meshed := *a.bench
 	meshed.lab += "m"
@@ -106,7 +101,6 @@ func (a *apps) startOwn() error {
 		if err != nil {
 			return err
 		}
-		a.addresses[n.way] = ways[0].to
 		a.ways = append(a.ways, way{n.way, ways[0].from, ways[0].at, n.network + "-server", countPort})
 	}
 	return nil
@@ -119,20 +113,9 @@ func (a *apps) startOthers() error {
 	to := tunnelEnd{a.ns("node2"), 0, 2, nodes[1].Addr, newKey()}
 	a.ways = append(a.ways, way{wayNodes, from.at, to.at, to.outer.String(), countPort}, way{wayWireGuard, from.at, to.at, to.addr(), countPort})
 	say("a swarm of two")
-	var err error
-	if a.guest {
-		// Without udev, nothing loads the code for AES-NI, and IPsec would have a fifth of its speed.
-		err = errors.Join(shell("modprobe aesni_intel"), kernelTunnel(from, to), a.swarm.startInGuest(a.bench))
-	} else {
-		err = errors.Join(a.tunnels.start(a.ownWireGuard(), from, to), a.tunnels.start(a.ownWireGuard(), to, from),
-			a.dockerMachines(), a.swarm.start(a.bench))
-	}
+	err := errors.Join(a.tunnels.start(a.ownWireGuard(), from, to), a.tunnels.start(a.ownWireGuard(), to, from),
+		a.dockerMachines(), a.swarm.start(a.bench))
 	a.ways = append(a.ways, way{wayDocker, a.swarm.client, a.swarm.server, "app2", countPort})
-	if err != nil || !a.guest {
-		return err
-	}
-	client, server := a.swarm.network(&err, "secret", "10.94.0.", "--opt", "encrypted")
-	a.ways, a.addresses[wayIPsec] = append(a.ways, way{wayIPsec, client, server, "secret2", countPort}), "10.94.0.102"
 	return err
 }
 
@@ -157,41 +140,14 @@ func (a *apps) measure(rounds int, ways []way, probes ...probe) (rows []string, 
 }
 
 func (a *apps) measurePrograms() error {
-	rounds, loads := 1, a.loads() // in a guest, a round takes a quarter of an hour, and other work can't disturb it
-	if !a.guest {
-		rounds, loads = a.rounds, append(loads, probe{[]string{oneStream}, a.stream})
-	}
-	rows, err := a.measure(rounds, a.ways, loads...)
+	rows, err := a.measure(a.rounds, a.ways, append(a.loads(), probe{[]string{oneStream}, a.stream})...)
 	if err != nil {
 		return err
 	}
-	a.printRatios(titlePlain, rows, wayNodes, [2]string{wayShoal, wayNodes}, [2]string{wayShoal, wayDocker})
-	last := [][2]string{{wayEncrypted, wayDocker}}
-	if a.guest {
-		last = [][2]string{{wayEncrypted, wayIPsec}}
-	}
-	a.printRatios(titleEncrypted, rows, wayWireGuard, append([][2]string{{wayEncrypted, wayWireGuard}, {wayMesh, wayWireGuard}}, last...)...)
+	a.got.printRatios(titlePlain, rows, wayNodes, [2]string{wayShoal, wayNodes}, [2]string{wayShoal, wayDocker})
+	a.got.printRatios(titleEncrypted, rows, wayWireGuard, [2]string{wayEncrypted, wayWireGuard}, [2]string{wayMesh, wayWireGuard},
+		[2]string{wayEncrypted, wayDocker})
 	return nil
-}
-
-// headOf is the head of a column of ratios.
-func headOf(way, to string) string { return way + " ÷ " + to }
-
-// printRatios prints a table with the figures of one way, and the ratios of some pairs of ways.
-func (a *apps) printRatios(title string, rows []string, base string, pairs ...[2]string) {
-	fmt.Printf("| %s | %s |", title, base)
-	for _, p := range pairs {
-		fmt.Printf(" %s |", headOf(p[0], p[1]))
-	}
-	fmt.Printf("\n|%s\n", strings.Repeat("---|", 2+len(pairs)))
-	for _, row := range rows {
-		fmt.Printf("| %s | %s |", row, digits(median(a.got[row][base])))
-		for _, p := range pairs {
-			fmt.Printf(" %s |", ratio(a.got[row][p[0]], a.got[row][p[1]]))
-		}
-		fmt.Println()
-	}
-	fmt.Println()
 }
 
 // measureCrowds measures what plain TCP gains for many connections.
@@ -202,7 +158,7 @@ func (a *apps) measureCrowds() error {
 	if err != nil {
 		return err
 	}
-	a.printRatios("many connections", rows, wayNodes, [2]string{wayShoal, wayNodes}, [2]string{wayShoal, wayDocker})
+	a.got.printRatios("many connections", rows, wayNodes, [2]string{wayShoal, wayNodes}, [2]string{wayShoal, wayDocker})
 
 	ways := a.only(wayShoal, wayShoal)
 	const inVXLAN = "`--plain-tcp=false`"
@@ -223,7 +179,7 @@ func (a *apps) measureCrowds() error {
 	}
 	rows, err = a.measure(a.rounds, ways, cost("one at a time", 1), cost("16 at a time", 16))
 	if err == nil {
-		a.printRatios("CPU time of 1 MB on a new connection, ms", rows, inVXLAN, [2]string{wayShoal, inVXLAN})
+		a.got.printRatios("CPU time of 1 MB on a new connection, ms", rows, inVXLAN, [2]string{wayShoal, inVXLAN})
 		_, err = a.on("node1", "shoal", "cluster", "update", "--plain-tcp")
 	}
 	return err

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"errors"
@@ -21,32 +20,6 @@ func kernelTunnel(a, b tunnelEnd) error {
 			return err
 		}
 	}
-	return nil
-}
-
-// measureCounts counts the instructions of encrypted packets. It needs a guest of 'scripts/vm/run --steady'.
-func (a *apps) measureCounts() error {
-	if !a.guest {
-		return errors.New("-apps counts needs a guest of 'scripts/vm/run --steady', and -data-path auto")
-	}
-	ways := a.only(wayWireGuard, wayEncrypted, wayMesh, wayIPsec)
-	streams, err := a.measure(a.rounds, ways, probe{[]string{"Gbit/s of one stream"}, a.stream})
-	if err != nil {
-		return err
-	}
-	for i, w := range ways {
-		ways[i].to = cmp.Or(a.addresses[w.name], w.to)
-	}
-	rows, err := a.measure(a.rounds, ways, counted(opConnection, (*sockets).newConnection), counted(opKept, (*sockets).keptRequest),
-		counted(opUDP, (*sockets).udpRequest))
-	version, _, verr := guestKernel()
-	if err = errors.Join(err, verr); err != nil {
-		return err
-	}
-	a.printRatios("Linux "+version+", more is better", streams, wayWireGuard, [2]string{wayEncrypted, wayWireGuard}, [2]string{wayMesh, wayWireGuard},
-		[2]string{wayEncrypted, wayIPsec})
-	a.printRatios("Linux "+version+", thousand instructions", rows, wayIPsec, [2]string{wayWireGuard, wayIPsec}, [2]string{wayEncrypted, wayIPsec},
-		[2]string{wayMesh, wayIPsec})
 	return nil
 }
 
@@ -71,7 +44,7 @@ func (a *apps) measureCiphers() error {
 		return []float64{time.Since(start).Seconds() * 1e9 / (size * packets)}, nil
 	}})
 	if err == nil {
-		a.printRatios("seconds to encrypt and decrypt 1 GB", rows, gcm, [2]string{chacha, gcm})
+		a.got.printRatios("seconds to encrypt and decrypt 1 GB", rows, gcm, [2]string{chacha, gcm})
 	}
 	return err
 }

@@ -4,20 +4,29 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
 
 // Columns and rows of the run that counts instructions.
 const (
+	titleCounts = "thousand instructions"
+	headSwarms  = "Swarm ÷ this"
+
 	opConnection = "a new connection"
 	opKept       = "a request on an open one"
 	opUDP        = "a UDP request"
 
 	byVIP       = "virtual IP"
+	byAddress   = "address"
 	byOwnPort   = "port at the replica's node"
 	byOtherPort = "port at another node"
 )
+
+var countProbes = []probe{
+	counted(opConnection, (*sockets).newConnection), counted(opKept, (*sockets).keptRequest), counted(opUDP, (*sockets).udpRequest),
+}
 
 // instructions compares the work for a packet with that of a real Swarm. It needs a guest of 'scripts/vm/run --steady'.
 func (b *bench) instructions() (err error) {
@@ -41,14 +50,13 @@ func (b *bench) instructions() (err error) {
 	if err != nil {
 		return err
 	}
-	var ways []way
+	var groups [][]way
 	for i := range theirs {
-		ways = append(ways, theirs[i], plain[i], ruled[i])
+		groups = append(groups, []way{theirs[i], plain[i], ruled[i]})
 	}
-	probes := []probe{counted(opConnection, (*sockets).newConnection), counted(opKept, (*sockets).keptRequest), counted(opUDP, (*sockets).udpRequest)}
 	got := samples{}
 	for r := range b.rounds {
-		if err := got.round(r, ways, probes...); err != nil {
+		if err := got.round(r, slices.Concat(groups...), countProbes...); err != nil {
 			return err
 		}
 	}
@@ -56,18 +64,26 @@ func (b *bench) instructions() (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| Linux %s, thousand instructions | %s | Swarm ÷ this | %s | Swarm ÷ this | %s | Swarm ÷ this |\n|---|%s\n",
-		version, opConnection, opKept, opUDP, strings.Repeat("---|", 6))
-	for i, w := range ways {
-		fmt.Printf("| %s |", w.name)
-		for _, column := range []string{opConnection, opKept, opUDP} {
-			own, swarms := median(got[column][w.name]), median(got[column][theirs[i/3].name])
-			fmt.Printf(" %s | %.2f |", digits(own), swarms/own)
-		}
-		fmt.Println()
-	}
-	fmt.Printf("\nThe guest's kernel is %s, and Docker's version %s.\n\n", release, s.version)
+	got.printCounts(version, groups)
+	fmt.Printf("The guest's kernel is %s, and Docker's version %s.\n\n", release, s.version)
 	return nil
+}
+
+// printCounts prints the instructions of the operations. The first way of each group is Swarm's.
+func (s samples) printCounts(version string, groups [][]way) {
+	fmt.Printf("| Linux %s, %s | %s | %s | %s | %[4]s | %[6]s | %[4]s |\n|---|%[7]s\n",
+		version, titleCounts, opConnection, headSwarms, opKept, opUDP, strings.Repeat("---|", 6))
+	for _, ways := range groups {
+		for _, w := range ways {
+			fmt.Printf("| %s |", w.name)
+			for _, column := range []string{opConnection, opKept, opUDP} {
+				own, swarms := median(s[column][w.name]), median(s[column][ways[0].name])
+				fmt.Printf(" %s | %.2f |", digits(own), swarms/own)
+			}
+			fmt.Println()
+		}
+	}
+	fmt.Println()
 }
 
 // threeWays are the ways to a server on the second of two nodes.

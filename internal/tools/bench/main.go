@@ -17,7 +17,7 @@
 //	go run ./internal/tools/bench -routes
 //	go run ./internal/tools/bench -mesh traffic,pairs,idle,cluster
 //	scripts/vm/run --steady -- bin/bench -mesh kernel
-//	scripts/vm/run --steady -- bin/bench -apps programs,counts -data-path auto
+//	scripts/vm/run --steady -- bin/bench -vm-apps -data-path auto
 //	scripts/vm/run --steady -- bin/bench -instructions -data-path auto
 //	scripts/vm/run --steady --cables 4 -- bin/bench -virtio -data-path auto
 //
@@ -64,7 +64,8 @@ func main() {
 	flag.IntVar(&b.seconds, "seconds", 2, "length of one measurement")
 	overlay := flag.String("overlay", "", "measure traffic between nodes beside Docker's overlay, with these values of --fast-path: auto,6.12,6.1,off; veth is auto on cards that offload tunnels")
 	flag.StringVar(&b.fastPath, "fast-path", "auto", "the agents' --fast-path, without -overlay: auto, network, off, 6.1 or 6.12")
-	appParts := flag.String("apps", "", "measure these parts of what applications get, with and without encryption: programs,crowds,counts,ciphers")
+	appParts := flag.String("apps", "", "measure these parts of what applications get, with and without encryption: programs,crowds,ciphers")
+	onlyGuestApps := flag.Bool("vm-apps", false, "measure applications in a default cluster, beside an encrypted Swarm; in 'scripts/vm/run --steady'")
 	onlyNames := flag.Bool("names", false, "measure the name server alone, beside CoreDNS if BIN/bench-coredns is there")
 	scale := flag.String("scale", "", "measure one more service, and agents with nothing to do, with so many services there: 200,2000,10000")
 	endpoints := flag.String("endpoints", "", "measure one more service in one node's data plane, with so many services of 5 replicas on other nodes: 0,10000")
@@ -90,7 +91,7 @@ func main() {
 	switch b.bin, err = filepath.Abs(b.bin); {
 	case err != nil:
 	case *page != "":
-		err = writePage(*page, flag.Arg(0))
+		err = errors.Join(writePage(*page, flag.Arg(0)), nameRegressions(flag.Arg(0)))
 	case *serve != "":
 		err = serveNames(*serve)
 	case *ask != "":
@@ -108,6 +109,8 @@ func main() {
 		err = b.instructions()
 	case *onlyVirtio:
 		err = b.virtio()
+	case *onlyGuestApps:
+		err = b.guestApps()
 	case *appParts != "":
 		err = b.apps(strings.Split(*appParts, ","))
 	case *onlyNames:

@@ -171,12 +171,22 @@ func (p *programs) fetch(w way, size string, keep bool, connections, seconds int
 	if !keep {
 		args = append(args, "-H", "Connection: close")
 	}
-	return p.figure(w, wrkRate, append(args, "http://"+w.to+"/"+size)...)
+	args = append(args, "http://"+w.to+"/"+size)
+	if !p.small || size == "1kB" {
+		return p.figure(w, wrkRate, args...)
+	}
+	// A guest completes only a few large answers in a second, so the unfinished ones count by their bytes.
+	rate, err := p.figure(w, wrkMebibytes, args...)
+	if err != nil {
+		return nil, err
+	}
+	return []float64{rate[0] * (1 << 20) / float64(answerSizes[size])}, nil
 }
 
 var (
-	redisRate   = regexp.MustCompile(`"GET","([0-9.]+)"`)
-	pgbenchRate = regexp.MustCompile(`tps = ([0-9.]+)`)
+	wrkMebibytes = regexp.MustCompile(`Transfer/sec:\s+([0-9.]+)MB`)
+	redisRate    = regexp.MustCompile(`"GET","([0-9.]+)"`)
+	pgbenchRate  = regexp.MustCompile(`tps = ([0-9.]+)`)
 )
 
 // Rows of the applications' tables that others cite.
@@ -185,6 +195,7 @@ const (
 	rowLargeAnswers = "nginx, 1 MB, new connections, requests/s"
 	rowRedis        = "Redis, requests/s"
 	rowPgbench      = "`pgbench -S`, transactions/s"
+	rowDump         = "`pg_dump`, MB/s"
 )
 
 // loads returns a probe for each load of the programs.
@@ -197,11 +208,7 @@ func (p *programs) loads() (all []probe) {
 	for _, size := range []string{"1 kB", "100 kB", "1 MB"} {
 		for _, kind := range []string{"keep-alive", "new connections"} {
 			add("nginx, "+size+", "+kind+", requests/s", func(w way) ([]float64, error) {
-				seconds := 1
-				if p.small && size == "1 MB" { // a second has only a few of these
-					seconds = 3
-				}
-				return p.fetch(w, strings.ReplaceAll(size, " ", ""), kind == "keep-alive", clients, seconds)
+				return p.fetch(w, strings.ReplaceAll(size, " ", ""), kind == "keep-alive", clients, 1)
 			})
 		}
 	}
@@ -217,7 +224,7 @@ func (p *programs) loads() (all []probe) {
 	add(rowPgbench, func(w way) ([]float64, error) {
 		return p.figure(w, pgbenchRate, "pgbench", "-S", "-n", "-h", w.to, "-c", strconv.Itoa(clients/2), "-T", "1", "postgres")
 	})
-	add("`pg_dump`, MB/s", p.dump)
+	add(rowDump, p.dump)
 	return all
 }
 
@@ -241,8 +248,8 @@ func (p *programs) dump(w way) ([]float64, error) {
 // stream is way.stream to a name.
 func (p *programs) stream(w way) ([]float64, error) {
 	seconds := "1"
-	if p.small { // the agents' periodic work would be a large part of one
-		seconds = "3"
+	if p.small { // the data in the buffers would be a large part of one
+		seconds = "2"
 	}
 	rate, err := w.iperfBy(func(args ...string) *exec.Cmd { return p.client(w, args...) }, "-t", seconds, "-p", streamPort)
 	return []float64{rate}, err

@@ -69,8 +69,8 @@ func (s *swarm) start(b *bench) error {
 
 // network makes an overlay network with a container at each daemon, unless an earlier command has failed. Their names
 // end with 1 and 2, and their addresses with 101 and 102.
-func (s *swarm) network(err *error, name, prefix string, flags ...string) (first, second place) {
-	s.do(err, 0, slices.Concat([]string{"network", "create", "-d", "overlay", "--attachable", "--subnet", prefix + "0/24"}, flags, []string{name})...)
+func (s *swarm) network(err *error, name, prefix string) (first, second place) {
+	s.do(err, 0, "network", "create", "-d", "overlay", "--attachable", "--subnet", prefix+"0/24", name)
 	container := func(daemon int) place {
 		own := fmt.Sprint(name, daemon+1)
 		s.do(err, daemon, "run", "-d", "--pull", "never", "--name", own, "--network", name, "--ip", fmt.Sprint(prefix, 101+daemon), "whoami:1", "-http", "")
@@ -117,7 +117,11 @@ func (s *swarm) startInGuest(b *bench) error {
 	if err := s.start(b); err != nil {
 		return err
 	}
-	// Docker has loaded br_netfilter, and a switch has no firewall.
+	return b.plainSwitch()
+}
+
+// plainSwitch turns br_netfilter off for the underlay. Docker loads that module, but a switch has no firewall.
+func (b *bench) plainSwitch() error {
 	return b.ns("underlay").do(func() error { return nl.SetSysctl("net.bridge.bridge-nf-call-iptables", "0") })
 }
 

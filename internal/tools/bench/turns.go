@@ -16,6 +16,13 @@ type probe struct {
 // samples are the figures of each round, by column and by the name of the way.
 type samples map[string]map[string][]float64
 
+func (s samples) add(column, way string, figure float64) {
+	if s[column] == nil {
+		s[column] = map[string][]float64{}
+	}
+	s[column][way] = append(s[column][way], figure)
+}
+
 // round takes one sample of each way with each probe. No way is always first.
 func (s samples) round(n int, ways []way, probes ...probe) error {
 	for _, p := range probes {
@@ -27,10 +34,7 @@ func (s samples) round(n int, ways []way, probes ...probe) error {
 			}
 			say("round %d: %s, %s: %.5g", n+1, p.columns[0], w.name, figures[0])
 			for j, c := range p.columns {
-				if s[c] == nil {
-					s[c] = map[string][]float64{}
-				}
-				s[c][w.name] = append(s[c][w.name], figures[j])
+				s.add(c, w.name, figures[j])
 			}
 			time.Sleep(50 * time.Millisecond) // others' turn
 		}
@@ -75,4 +79,24 @@ func ratio(xs, ys []float64) string {
 	}
 	slices.Sort(rs)
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", median(rs), rs[len(rs)/4], rs[len(rs)-1-len(rs)/4])
+}
+
+// headOf is the head of a column of ratios.
+func headOf(way, to string) string { return way + " ÷ " + to }
+
+// printRatios prints a table with the figures of one way, and the ratios of some pairs of ways.
+func (s samples) printRatios(title string, rows []string, base string, pairs ...[2]string) {
+	fmt.Printf("| %s | %s |", title, base)
+	for _, p := range pairs {
+		fmt.Printf(" %s |", headOf(p[0], p[1]))
+	}
+	fmt.Printf("\n|%s\n", strings.Repeat("---|", 2+len(pairs)))
+	for _, row := range rows {
+		fmt.Printf("| %s | %s |", row, digits(median(s[row][base])))
+		for _, p := range pairs {
+			fmt.Printf(" %s |", ratio(s[row][p[0]], s[row][p[1]]))
+		}
+		fmt.Println()
+	}
+	fmt.Println()
 }
