@@ -73,6 +73,7 @@ type Peer struct {
 	calls   map[string]int        // being answered, by node ID or source
 	tries   map[netip.Prefix]*try // of strangers that gave wrong tokens
 
+	esp      chan net.Conn // see ForESP
 	counters counters
 }
 
@@ -97,7 +98,10 @@ func New(cfg Config) *Peer {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Peer{cfg: cfg, conns: map[*Conn]struct{}{}, perNode: map[string]int{}, pending: map[netip.Prefix]int{}, calls: map[string]int{}, tries: map[netip.Prefix]*try{}}
+	return &Peer{
+		cfg: cfg, conns: map[*Conn]struct{}{}, perNode: map[string]int{}, pending: map[netip.Prefix]int{}, calls: map[string]int{},
+		tries: map[netip.Prefix]*try{}, esp: make(chan net.Conn),
+	}
 }
 
 // Stats returns what was counted.
@@ -115,6 +119,7 @@ func (p *Peer) Credentials() *Credentials { return p.cfg.Credentials }
 // look for one: net/http speaks HTTP/2 over it as over any.
 type Conn struct {
 	net.Conn // TLS
+	session  *tls.Conn
 	p        *Peer
 	caller   Caller
 	accepted bool
@@ -280,11 +285,14 @@ func (p *Peer) greet(raw net.Conn, source netip.Prefix, api, raft *Conns) {
 		return
 	}
 	p.counters.handshakes.Add(1)
-	if proto == ProtoRaft {
+	switch proto {
+	case ProtoRaft:
 		raft.give(c)
-		return
+	case ProtoESP:
+		(&Conns{ch: p.esp, done: api.done}).give(c)
+	default:
+		api.give(c)
 	}
-	api.give(c)
 }
 
 func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string, err error) {
@@ -296,7 +304,7 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		}
 	}()
 	caller := Caller{Kind: Stranger, Addr: addrOf(raw.RemoteAddr())}
-	cfg := p.tlsConfig(ProtoAPI, ProtoRaft, protoRenew, protoHTTP)
+	cfg := p.tlsConfig(ProtoAPI, ProtoRaft, ProtoESP, protoRenew, protoHTTP)
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if cs.NegotiatedProtocol == protoRenew {
 			who, err := p.lapsedCaller(cs.PeerCertificates)
@@ -304,15 +312,15 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 			caller = who
 			return err
 		}
-		if cs.NegotiatedProtocol != ProtoAPI && cs.NegotiatedProtocol != ProtoRaft {
+		if cs.NegotiatedProtocol != ProtoAPI && !onlyNodes(cs) {
 			if key := p.userOf(cs); key != "" {
 				caller.Kind, caller.ID = User, key
 			}
 			return nil // a user, or a stranger
 		}
 		if len(cs.PeerCertificates) == 0 {
-			if cs.NegotiatedProtocol == ProtoRaft {
-				return errors.New("a Raft connection needs a certificate")
+			if onlyNodes(cs) {
+				return fmt.Errorf("a connection of %s needs a certificate", cs.NegotiatedProtocol)
 			}
 			return nil
 		}
@@ -321,7 +329,7 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 			return err
 		}
 		if who, err = p.cfg.Standing.judge(who); err != nil {
-			if cs.NegotiatedProtocol == ProtoRaft {
+			if onlyNodes(cs) {
 				return err
 			}
 			who.Kind = Removed // it is told so by the guard
@@ -346,7 +354,7 @@ func (p *Peer) accept(raw net.Conn, source netip.Prefix) (_ *Conn, proto string,
 		return nil, "", err
 	}
 	_ = raw.SetDeadline(time.Time{})
-	c := &Conn{Conn: batched{conn, below}, p: p, caller: caller, accepted: true}
+	c := &Conn{Conn: batched{conn, below}, session: conn, p: p, caller: caller, accepted: true}
 	unknown := caller.Kind == User && !p.cfg.Users.Knows(caller.ID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -405,7 +413,7 @@ func (p *Peer) Dial(ctx context.Context, addr, proto string, accept func(Caller)
 		return nil, err
 	}
 	caller.Addr = addrOf(conn.RemoteAddr())
-	c := &Conn{Conn: conn, p: p, caller: caller}
+	c := &Conn{Conn: conn, session: conn, p: p, caller: caller}
 	c.FitMesh()
 	p.mu.Lock()
 	p.conns[c] = struct{}{}
