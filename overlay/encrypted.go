@@ -167,6 +167,8 @@ func (s *State) encryption(v indexed, self spec.Peer) {
 		dev := WireGuardDev(g)
 		s.Add(WireGuard{Dev: dev, Generation: g, Port: v.Underlay.EncryptionPort + int(g%spec.MaxEncryptionKeys), Addr: spec.EncryptedAddr(self.Number, g),
 			Addr6: inside6(v.View, self.Number, g), Less: spec.WireGuardOverhead(v.Underlay.Addr) - spec.VXLANOverhead(v.Underlay.Addr)})
+		// The way back to a node may be ESP's. WireGuard has checked the source.
+		s.Add(Sysctl{"", dev, "net.ipv4.conf." + dev + ".rp_filter", "2"})
 		s.PortOwners[dev] = objects.Owner{Kind: objects.Node}
 		for _, p := range v.Peers {
 			k, ok := p.Keys.Of(g)
