@@ -18,7 +18,7 @@ func (w *world) cutFolding(ctx context.Context) (*fault, error) {
 	}
 	node := w.labNode(pick(w, []string{s.from, s.to}))
 	removed := false
-	for _, dev := range []string{reserved.DevMesh, reserved.DevWireGuard + "0", reserved.DevWireGuard + "1"} {
+	for _, dev := range []string{reserved.DevMesh, reserved.DevWireGuard + "0", reserved.DevWireGuard + "1", reserved.DevESP} {
 		err := inNetns(ctx, node.Netns, "tc", "qdisc", "del", "dev", dev, "clsact") // a node has only some of them
 		removed = removed || err == nil
 	}

@@ -112,6 +112,8 @@
 //
 //	WireGuard ─► shoal_wg_in ─► shoal_fast: unfold ─► task, or the network's rules
 //
+// The xfrm device of package internal/plane/esp counts as a WireGuard device here.
+//
 // No folded packet can leave a node in the clear. The programs send it only to a device at which shoal_wg_learn has seen
 // the network's VXLAN. It is folded before it leaves the network's namespace, and unfolded inside. In between, its source
 // is a multicast address, which every IP stack drops.

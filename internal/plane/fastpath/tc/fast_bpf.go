@@ -235,6 +235,7 @@ const (
 	fastProgShoalSend    = "shoal_send"
 	fastProgShoalWgIn    = "shoal_wg_in"
 	fastProgShoalWgLearn = "shoal_wg_learn"
+	fastVarByEsp         = "by_esp"
 	fastVarByKernel      = "by_kernel"
 	fastVarBypassMark    = "bypass_mark"
 	fastVarCalm          = "calm"
@@ -246,6 +247,7 @@ const (
 	fastVarHasPlain      = "has_plain"
 	fastVarHasRules      = "has_rules"
 	fastVarHasVisits     = "has_visits"
+	fastVarHasXfrm       = "has_xfrm"
 	fastVarHold          = "hold"
 	fastVarHostEnd       = "host_end"
 	fastVarHz            = "hz"
@@ -352,6 +354,7 @@ type fastMapSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type fastVariableSpecs struct {
+	ByEsp        *ebpf.VariableSpec `ebpf:"by_esp"`
 	ByKernel     *ebpf.VariableSpec `ebpf:"by_kernel"`
 	BypassMark   *ebpf.VariableSpec `ebpf:"bypass_mark"`
 	Calm         *ebpf.VariableSpec `ebpf:"calm"`
@@ -363,6 +366,7 @@ type fastVariableSpecs struct {
 	HasPlain     *ebpf.VariableSpec `ebpf:"has_plain"`
 	HasRules     *ebpf.VariableSpec `ebpf:"has_rules"`
 	HasVisits    *ebpf.VariableSpec `ebpf:"has_visits"`
+	HasXfrm      *ebpf.VariableSpec `ebpf:"has_xfrm"`
 	Hold         *ebpf.VariableSpec `ebpf:"hold"`
 	HostEnd      *ebpf.VariableSpec `ebpf:"host_end"`
 	Hz           *ebpf.VariableSpec `ebpf:"hz"`
@@ -463,6 +467,7 @@ func (m *fastMaps) Close() error {
 //
 // It can be passed to loadFastObjects or ebpf.CollectionSpec.LoadAndAssign.
 type fastVariables struct {
+	ByEsp        *ebpf.Variable `ebpf:"by_esp"`
 	ByKernel     *ebpf.Variable `ebpf:"by_kernel"`
 	BypassMark   *ebpf.Variable `ebpf:"bypass_mark"`
 	Calm         *ebpf.Variable `ebpf:"calm"`
@@ -474,6 +479,7 @@ type fastVariables struct {
 	HasPlain     *ebpf.Variable `ebpf:"has_plain"`
 	HasRules     *ebpf.Variable `ebpf:"has_rules"`
 	HasVisits    *ebpf.Variable `ebpf:"has_visits"`
+	HasXfrm      *ebpf.Variable `ebpf:"has_xfrm"`
 	Hold         *ebpf.Variable `ebpf:"hold"`
 	HostEnd      *ebpf.Variable `ebpf:"host_end"`
 	Hz           *ebpf.Variable `ebpf:"hz"`

@@ -7,8 +7,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/features"
 	"github.com/vishvananda/netlink"
 
 	"github.com/shoalnet/shoal/internal/kernel/nft"
@@ -19,7 +22,13 @@ import (
 // foldEnds is the name of a map in bpf/fold.h.
 const foldEnds = "fold_ends"
 
-// tunnel is one of the node's WireGuard devices. Its filters are only those of the fast path.
+// tunnelKinds are the kinds of devices that encrypt.
+var tunnelKinds = []string{"wireguard", "tuntap", "xfrm"}
+
+// hasXfrm reports whether programs can read a packet's xfrm state.
+var hasXfrm = sync.OnceValue(func() bool { return features.HaveProgramHelper(ebpf.SchedCLS, asm.FnSkbGetXfrmState) == nil })
+
+// tunnel is one of the node's devices for WireGuard or ESP. Its filters are only those of the fast path.
 type tunnel struct {
 	device
 	addr    netip.Addr // the node's inside
@@ -44,8 +53,8 @@ func (t tunnel) obstacle() string {
 func readTunnels(instance string, links []netlink.Link) ([]tunnel, error) {
 	links = slices.DeleteFunc(slices.Clone(links), func(l netlink.Link) bool {
 		a := l.Attrs()
-		return a.Name != reserved.DevMesh && !strings.HasPrefix(a.Name, reserved.DevWireGuard) ||
-			l.Type() != "wireguard" && l.Type() != "tuntap" || !strings.HasPrefix(a.Alias, "shoal "+instance+" ")
+		named := a.Name == reserved.DevMesh || strings.HasPrefix(a.Name, reserved.DevWireGuard)
+		return !named || !slices.Contains(tunnelKinds, l.Type()) || !strings.HasPrefix(a.Alias, "shoal "+instance+" ")
 	})
 	if len(links) == 0 {
 		return nil, nil
@@ -127,7 +136,7 @@ func (d *Dataplane) planTunnel(t tunnel) (c constants, sides []uint32, err error
 		return c, nil, nil
 	}
 	c, err = baseConstants()
-	c.maySend, c.owner = t.meter == "", d.id
+	c.maySend, c.owner, c.esp = t.meter == "", d.id, t.Type() == "xfrm"
 	return c, []uint32{ingress, egress}, err
 }
 

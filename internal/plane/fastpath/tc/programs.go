@@ -41,7 +41,7 @@ type constants struct {
 	cookie                        uint64
 	port                          uint16
 	maySend, visits, rules, plain bool
-	folds                         bool
+	folds, esp                    bool
 	lacks                         Lacks
 	owner                         uint64        // Dataplane.id, if the programs need that Dataplane's maps
 	shared                        [2]ebpf.MapID // of the maps of Sockets; zero: the node has none
@@ -184,7 +184,7 @@ func (ps *programs) load(name string) error {
 		"has_visits": ps.visits, "takes_large": !ps.lacks.Large, "young_left": ps.youngLeft,
 		"has_plain": ps.plain, "to_merge": reserved.IndexMerge, "has_rules": ps.rules, "secret": ps.owner, "on_trial": reserved.IndexRules,
 		"folds": ps.folds, "folded_range": binary.NativeEndian.Uint16(reserved.Folded.Addr().AsSlice()),
-		"mac_prefix": binary.NativeEndian.Uint32(spec.VTEPMAC(0)),
+		"mac_prefix": binary.NativeEndian.Uint32(spec.VTEPMAC(0)), "by_esp": ps.esp, "has_xfrm": hasXfrm(),
 	} {
 		if err := object.Variables[key].Set(v); err != nil {
 			return fmt.Errorf("constant %s: %w", key, err)

@@ -1,4 +1,4 @@
-// TCP in WireGuard without VXLAN. See "Folding" in doc.go.
+// TCP in WireGuard or ESP without VXLAN. See "Folding" in doc.go.
 #pragma once
 
 #include "links.h"
@@ -8,6 +8,8 @@
 const volatile bool folds;         // the network's packets may be folded
 const volatile __u16 folded_range; // how each address of reserved.Folded begins, in network order
 const volatile __u32 mac_prefix;   // how each spec.VTEPMAC begins
+const volatile bool by_esp;        // the program's device is an xfrm device
+const volatile bool has_xfrm;      // the kernel has bpf_skb_get_xfrm_state
 
 #define TRUST (2 * hold) // how long news of another node count; TCP repeats a lost packet only later
 #define DENSE 4          // packets in a hold from which a greeting is worth its cost
@@ -36,7 +38,7 @@ struct partner {
 	__u32 packets; // that it has sent
 };
 
-// Only shoal_wg_learn adds partners, so no other device than WireGuard's is ever in one.
+// Only shoal_wg_learn adds partners, so only a device that encrypts is ever in one.
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 8192);
@@ -242,8 +244,8 @@ static __always_inline void learn_partner(struct __sk_buff *skb, const __u32 at)
 	__sync_lock_test_and_set(&p->sent_until, now + hold); // last: other CPUs read the rest after it
 }
 
-// shoal_wg_learn is at the egress of the node's WireGuard devices, which have no Ethernet header. No socket can set
-// tc_index, and forwarded packets have an ingress device.
+// shoal_wg_learn is at the egress of the node's devices for WireGuard and ESP, which have no Ethernet header. No socket
+// can set tc_index, and forwarded packets have an ingress device.
 SEC("tc")
 int shoal_wg_learn(struct __sk_buff *skb)
 {
@@ -269,21 +271,46 @@ static __always_inline __u32 folded_in(struct __sk_buff *skb, const __u32 at)
 	return data && *(const __u16 *)(data + src) == folded_range ? bpf_ntohl(WORD(data, dst + 8)) : 0;
 }
 
+// is_from_its_node tells whether a folded packet has come by a state of the node that its source names. The state's reqid
+// is that node's number.
+static __always_inline bool is_from_its_node(struct __sk_buff *skb)
+{
+	struct bpf_xfrm_state state;
+	if (!has_xfrm || bpf_skb_get_xfrm_state(skb, 0, &state, sizeof(state), 0))
+		return false;
+	const void *data = first(skb, AT6(dst));
+	return data && bpf_ntohs(((const __u16 *)(data + AT6(src)))[1]) == state.reqid;
+}
+
+// has_frame tells whether an IPv6 packet begins with an Ethernet header. ESP leaves it that of the outer packet, if any.
+static __always_inline bool has_frame(struct __sk_buff *skb)
+{
+	__be16 payload;
+	return by_esp && !bpf_skb_load_bytes_relative(skb, 4, &payload, sizeof(payload), BPF_HDR_START_NET) &&
+	       skb->len == AT6(tcp) + bpf_ntohs(payload);
+}
+
 // shoal_wg_in is at the ingress of those devices. It gives a folded packet to its network, which drops it for its source
 // address if shoal_fast is missing. WireGuard has checked that this address is the sender's.
 SEC("tc")
 int shoal_wg_in(struct __sk_buff *skb)
 {
-	if (skb->protocol == bpf_htons(ETH_P_IPV6))
-		pulled(skb, AT6(tcp) - ETH_HLEN);
-	__u32 what = folded_in(skb, 0), network = what >> 8;
+	if (skb->protocol != bpf_htons(ETH_P_IPV6))
+		return TC_ACT_UNSPEC;
+	bool framed = has_frame(skb);
+	pulled(skb, framed ? AT6(tcp) : AT6(tcp) - ETH_HLEN);
+	__u32 what = framed ? folded_in(skb, ETH_HLEN) : folded_in(skb, 0), network = what >> 8;
 	if (!what)
 		return TC_ACT_UNSPEC;
 	const __u32 *end = bpf_map_lookup_elem(&fold_ends, &network);
 	if (!end)
 		return (__u8)what == CARGO ? TC_ACT_SHOT : TC_ACT_STOLEN;
+	if (!framed && bpf_skb_change_head(skb, ETH_HLEN, 0))
+		return TC_ACT_SHOT;
+	if (by_esp && !is_from_its_node(skb))
+		return TC_ACT_SHOT;
 	const __u16 ipv6 = bpf_htons(ETH_P_IPV6);
-	if (bpf_skb_change_head(skb, ETH_HLEN, 0) || bpf_skb_store_bytes(skb, AT(eth.h_proto), &ipv6, sizeof(ipv6), 0))
+	if (bpf_skb_store_bytes(skb, AT(eth.h_proto), &ipv6, sizeof(ipv6), 0))
 		return TC_ACT_SHOT;
 	skb->mark = FOLDED;
 	return bpf_redirect_peer(*end, 0);
@@ -293,6 +320,11 @@ int shoal_wg_in(struct __sk_buff *skb)
 __noinline int unfold(struct __sk_buff *skb)
 {
 	struct segment s = {};
+	struct bpf_xfrm_state state;
+	// Before May 2025, bpf_redirect_peer left a packet its xfrm state, for which a task would drop it. A way through the queue
+	// removes that.
+	if (has_xfrm && !bpf_skb_get_xfrm_state(skb, 0, &state, sizeof(state), 0))
+		return bpf_redirect(way_out, BPF_F_INGRESS);
 	__u32 what = folded_in(skb, ETH_HLEN);
 	if (what >> 8 != vni || read_segment(skb, &s) != skb->len)
 		return TC_ACT_SHOT;
