@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"net/netip"
 	"path/filepath"
@@ -27,6 +28,7 @@ import (
 	"github.com/shoalnet/shoal/internal/control"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
+	"github.com/shoalnet/shoal/internal/feature/encryption/onnode/pairs"
 	evidencenode "github.com/shoalnet/shoal/internal/feature/evidence/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
@@ -167,9 +169,11 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Assignment: m.assigned.Get, Changed: m.data.Wake, Log: m.log,
 		Saved: m.files.Saved("address owners"), Resting: m.reports.Resting, Stretch: m.reports.Stretch,
 	})
+	m.buildPairs()
 	m.paths = paths.New(paths.Config{
 		Instance: m.cfg.Instance, Self: m.self.Get, View: m.data.View, Failed: m.data.Overlay.Failed,
-		Announce: m.g.SetPath, Watch: m.g.Distances().Watch, Taps: m.cfg.Taps,
+		Announce: m.g.SetPath, Taps: m.cfg.Taps, Missed: m.pairs.Doubt,
+		Watch:  func(nodes []string) { m.g.Distances().Watch(nodes); m.pairs.Watch(nodes) },
 		Reread: m.data.Overlay.Wake, VolatileDir: m.cfg.VolatileDir,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
 		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
@@ -193,6 +197,22 @@ func (m *member) buildNetwork(id identity.Identity) {
 	m.keys = encryptionnode.NewExchange(encryptionnode.ExchangeConfig{
 		Node: id.NodeID, Signer: m.creds.Signer(), Notes: m.g, Assignment: m.assigned.Get, Own: m.encryption.OwnKeys,
 		Changed: m.data.Wake, Log: m.log,
+	})
+}
+
+// buildPairs creates the part that chooses between ESP and WireGuard.
+func (m *member) buildPairs() {
+	m.pairs = pairs.New(pairs.Config{
+		Kernel: m.cfg.ESP, WireGuard: m.cfg.ForceWireGuard, View: m.data.View, Overlay: m.data.Overlay.Seen, Unheard: m.cfg.Unheard,
+		Large: func() bool { return m.assigned.Get().IsLarge() }, Changed: m.reports.Wake, Log: m.log,
+		Dial: func(ctx context.Context, node, addr string) (pairs.Secrets, error) {
+			return m.peer.Dial(ctx, addr, peer.ProtoESP, peer.IsNode(node))
+		},
+		Accepted: m.peer.ForESP(),
+		Identify: func(accepted net.Conn) (string, pairs.Secrets) {
+			c, _ := accepted.(*peer.Conn)
+			return c.Caller().ID, c
+		},
 	})
 }
 

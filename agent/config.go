@@ -30,6 +30,7 @@ import (
 	"github.com/shoalnet/shoal/internal/node/listen"
 	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/plane/backends"
+	"github.com/shoalnet/shoal/internal/plane/esp"
 	"github.com/shoalnet/shoal/internal/plane/fastpath"
 	"github.com/shoalnet/shoal/internal/plane/ingress"
 	"github.com/shoalnet/shoal/internal/plane/lan"
@@ -81,6 +82,9 @@ type Config struct {
 	WireGuardKind      func() string // kernel or userspace; nil: it isn't known
 	// Unheard returns the addresses inside of WireGuard that don't answer; nil: not known.
 	Unheard func() []netip.Addr
+	// ESP is the faster cipher, which may be nil. ForceWireGuard keeps the node from using it.
+	ESP            esp.Kernel
+	ForceWireGuard bool
 	// AdvertiseAddr is used by init and join that name none: an address or an
 	// interface; empty: the address of the default route.
 	AdvertiseAddr string

@@ -31,6 +31,7 @@ import (
 	"github.com/shoalnet/shoal/internal/control"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
+	"github.com/shoalnet/shoal/internal/feature/encryption/onnode/pairs"
 	evidencenode "github.com/shoalnet/shoal/internal/feature/evidence/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
@@ -111,6 +112,7 @@ type member struct {
 	encryption *encryptionnode.Status
 	witness    *evidencenode.Witness
 	plain      *plaintcpnode.Part
+	pairs      *pairs.Part
 	keys       *encryptionnode.Exchange
 	tasks      *runner.Tasks
 	writers    *writers.Renewer

@@ -82,6 +82,7 @@ func (m *member) list() partlist.List {
 		m.paths.CheckOwn,
 		m.encryption,
 		m.keys,
+		m.pairs,
 		checks.PlainPorts,
 		checks.Subnets(cfg.HostRoutes),
 		report.Resolvers(cfg.Resolvers),

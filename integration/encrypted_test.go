@@ -95,10 +95,10 @@ func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64)
 
 // TestEncryptedTraffic is the short form of TestEncryptedNetwork: requests between two nodes are answered, and
 // the underlay sees only WireGuard. One network is encrypted from its start, and one later. The second node has
-// WireGuard in userspace, and in the guest the first has the kernel's.
+// WireGuard in userspace, and in the guest the first has the kernel's. There the two then change to ESP.
 func TestEncryptedTraffic(t *testing.T) {
 	s := own(t, "wg", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1})
-	s.Args = append(s.Args, "--wireguard", "userspace")
+	s.Args = append(s.Args, "--wireguard", "userspace", "--cipher", "wireguard")
 	s.restartAgent("node2")
 	s.ok("node1", "shoal net create --opt encrypted app")
 	s.ok("node1", "shoal net create later")
@@ -106,9 +106,24 @@ func TestEncryptedTraffic(t *testing.T) {
 	s.ok("node1", "shoal run -d --name c1 --node node1 --network app --network later -- sleep 1d")
 	s.ok("node1", "shoal net update --opt encrypted --timeout %s later", slow(time.Minute))
 	plain, vxlan, wireguard := s.tap("Host: web", false)
-	for _, network := range []string{"app", "later"} {
-		s.fair("on network "+network, s.inTask("c1", "-n 10 -timeout %s http://web.%s/", slow(2*time.Second), network), 1)
-		s.fair("by UDP on network "+network, s.inTask("c1", "-n 3 -timeout %s udp://web.%s:9000", slow(2*time.Second), network), 1)
+	ask := func() {
+		for _, network := range []string{"app", "later"} {
+			s.fair("on network "+network, s.inTask("c1", "-n 10 -timeout %s http://web.%s/", slow(2*time.Second), network), 1)
+			s.fair("by UDP on network "+network, s.inTask("c1", "-n 3 -timeout %s udp://web.%s:9000", slow(2*time.Second), network), 1)
+		}
+	}
+	ask()
+	s.awaitWay("node1", "node2", "node1", "wireguard", "--cipher wireguard")
+	if inVM {
+		s.Args = append(s.Args, "--cipher", "auto")
+		s.restartAgent("node2")
+		s.awaitWay("node1", "node1", "node2", "esp", "")
+		s.awaitWay("node1", "node2", "node1", "esp", "")
+		wire := s.tapESP()
+		ask()
+		if wire.seen() < 20_000 {
+			t.Errorf("only %d bytes have passed by ESP", wire.seen())
+		}
 	}
 	if p, v, w := plain.Load(), vxlan.Load(), wireguard.Load(); p+v > 0 || w == 0 {
 		t.Errorf("the underlay saw %d readable requests, %d packets of VXLAN and %d of WireGuard", p, v, w)

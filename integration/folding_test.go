@@ -36,7 +36,7 @@ func TestFolding(t *testing.T) {
 		w.pause(w.routes[route].name, other)
 		other.reset()
 	}
-	w.wantIn("trace", w.ok("node1", "shoal trace client web:%d", twinPort), "may pass WireGuard without VXLAN")
+	w.wantIn("trace", w.ok("node1", "shoal trace client web:%d", twinPort), "may be encrypted without VXLAN")
 	w.ok("node1", "shoal net rotate-keys")
 	w.await("new keys", l, true)
 	w.must(w.KillAgent("node2"))
@@ -186,7 +186,7 @@ func (w *foldLab) await(what string, l *plainLoad, folded bool) {
 
 // tunnels begins a shell's loop over a node's WireGuard devices.
 func (*foldLab) tunnels() string {
-	return fmt.Sprintf("for dev in $(ls /sys/class/net | grep -E '^(%s[01]|%s)$'); do ", reserved.DevWireGuard, reserved.DevMesh)
+	return fmt.Sprintf("for dev in $(ls /sys/class/net | grep -E '^(%s[01x]|%s)$'); do ", reserved.DevWireGuard, reserved.DevMesh)
 }
 
 // obeysHost: the host's rules and filters for VXLAN in WireGuard keep their meaning.

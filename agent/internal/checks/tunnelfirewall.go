@@ -41,7 +41,7 @@ func tunnelFindings(ctx context.Context, tracer trace.Walker, v *spec.View, port
 			return nil // one node stands for all
 		}
 		return []doctor.Finding{blockedPort(port, "packets of encrypted networks don't arrive after WireGuard has decrypted them: "+r.GetReason(),
-			fmt.Sprintf("accept %d/udp from any address on the interfaces %s0 and %[2]s1", port, reserved.DevWireGuard))}
+			fmt.Sprintf("accept %d/udp from any address on the interfaces %s0, %[2]s1 and %s", port, reserved.DevWireGuard, reserved.DevESP))}
 	}
 	return nil
 }

@@ -76,6 +76,7 @@ type paths struct {
 	watched map[string]bool
 	// asked is when a replica last began to wait for the paths. worked is when the newest answered probe was sent.
 	asked, worked time.Time
+	missed        func(node string) // see Config
 }
 
 type pathPeer struct {
@@ -240,6 +241,9 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			} else {
 				x.good = 0
 				x.misses++
+				if p.missed != nil {
+					p.missed(id)
+				}
 				if x.misses >= x.limit && !x.dark {
 					if now.Sub(x.since) < pathSoon && !x.since.IsZero() {
 						x.need = min(2*x.need, pathGoodMax)

@@ -43,6 +43,7 @@ type Config struct {
 	UnderlayMTU     func() int
 	UnderlayDevices func() []string
 	Unheard         func() []netip.Addr
+	Missed          func(node string) // is told of each probe that wasn't answered in time
 
 	EncryptionPort int // the first of WireGuard's two
 	Log            *slog.Logger
@@ -63,6 +64,7 @@ type Watcher struct {
 // New returns a Watcher. It probes nobody before Run and Follow.
 func New(cfg Config) *Watcher {
 	w := &Watcher{cfg: cfg, paths: newPaths(), hurry: make(chan struct{}, 1), stir: make(chan struct{}, 1)}
+	w.paths.missed = cfg.Missed
 	w.traffic = traffic{taps: cfg.Taps, instance: cfg.Instance, changed: make(chan struct{}, 1), idle: map[string]bool{},
 		watch: func(nodes []string) {
 			cfg.Watch(nodes)

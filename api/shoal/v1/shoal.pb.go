@@ -26188,16 +26188,16 @@ func (x *MeshNode) GetRelay() bool {
 	return false
 }
 
-// Way is how one node of the mesh reaches another.
+// Way is how one node reaches another: through the mesh, or else by which cipher.
 type Way struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                 // name of the other node
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                 // lan, direct, tcp, relay, relay-tcp or none
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`                 // lan, direct, tcp, relay, relay-tcp or none; without the mesh: esp or wireguard
 	Via           string                 `protobuf:"bytes,3,opt,name=via,proto3" json:"via,omitempty"`                   // name of the relay
 	Addr          string                 `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`                 // ADDRESS:PORT of a direct way
 	RttUs         int64                  `protobuf:"varint,5,opt,name=rtt_us,json=rttUs,proto3" json:"rtt_us,omitempty"` // round trip
 	Mtu           int32                  `protobuf:"varint,6,opt,name=mtu,proto3" json:"mtu,omitempty"`                  // of a direct way, as far as the mesh has use for it; 0: not known
-	Why           string                 `protobuf:"bytes,7,opt,name=why,proto3" json:"why,omitempty"`                   // it isn't direct
+	Why           string                 `protobuf:"bytes,7,opt,name=why,proto3" json:"why,omitempty"`                   // it isn't direct, or has no ESP
 	Loss          int32                  `protobuf:"varint,8,opt,name=loss,proto3" json:"loss,omitempty"`                // percent of the last pings
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -17,7 +17,7 @@ func relayAt(n *shoalv1.NodeInfo, a netip.Addr) bool {
 // meshStep adds the way through the mesh between two nodes to a path, if the sender has reported one.
 func (c Cluster) meshStep(p *Path, l leg) {
 	i := slices.IndexFunc(c.Nodes, func(n *shoalv1.NodeInfo) bool { return n.GetId() == l.from })
-	if i < 0 {
+	if i < 0 || c.Nodes[i].GetMesh() == nil {
 		return
 	}
 	if way := waytext.To(c.Nodes[i], c.nodeName(l.to)); way != nil {

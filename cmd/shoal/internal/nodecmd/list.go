@@ -99,9 +99,12 @@ func nodeLs(c *cli.Env) *cobra.Command {
 				l.Columns[len(l.Columns)-1].Wide = false // the message says what is lost, or yet to come
 			}
 			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil }) {
-				mesh := meshColumns(l.Whole)
-				l.Columns = slices.Insert(l.Columns, len(l.Columns)-1, mesh...)
-				l.Fields["Ways"] = mesh[len(mesh)-1].Text // the name of the last column in templates for version 1.0
+				l.Columns = slices.Insert(l.Columns, len(l.Columns)-1, relayColumn)
+			}
+			if slices.ContainsFunc(nodes, func(n *shoalv1.NodeInfo) bool { return n.GetMesh() != nil || len(n.GetWays()) > 0 }) {
+				paths := pathsColumn(l.Whole)
+				l.Columns = slices.Insert(l.Columns, len(l.Columns)-1, paths)
+				l.Fields["Ways"] = paths.Text // its name in templates for version 1.0
 			}
 			return l.Print(c, cmd, nodes)
 		}}
@@ -109,23 +112,23 @@ func nodeLs(c *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// meshColumns are shown in a cluster with the mesh.
-func meshColumns(whole bool) []output.Column[*shoalv1.NodeInfo] {
-	return []output.Column[*shoalv1.NodeInfo]{
-		{Head: "RELAY AT", Wide: true, Text: func(n *shoalv1.NodeInfo) string {
-			if !n.GetMesh().GetRelay() {
-				return "-"
-			}
-			return api.OuterAddr(n)
-		}},
-		{Head: "PATHS", Wide: true, Text: func(n *shoalv1.NodeInfo) string {
-			most := 8
-			if whole {
-				most = len(n.GetWays())
-			}
-			return cmp.Or(waytext.List(n.GetWays(), most), "-")
-		}},
+// relayColumn is shown in a cluster with the mesh.
+var relayColumn = output.Column[*shoalv1.NodeInfo]{Head: "RELAY AT", Wide: true, Text: func(n *shoalv1.NodeInfo) string {
+	if !n.GetMesh().GetRelay() {
+		return "-"
 	}
+	return api.OuterAddr(n)
+}}
+
+// pathsColumn has a node's ways through the mesh, or else their ciphers.
+func pathsColumn(whole bool) output.Column[*shoalv1.NodeInfo] {
+	return output.Column[*shoalv1.NodeInfo]{Head: "PATHS", Wide: true, Text: func(n *shoalv1.NodeInfo) string {
+		most := 8
+		if whole {
+			most = len(n.GetWays())
+		}
+		return cmp.Or(waytext.List(n.GetWays(), most), "-")
+	}}
 }
 
 // learns tells of a manager that has no vote yet, as it is still to get the log.

@@ -45,7 +45,10 @@ type report struct {
 
 // Hear takes a node's report.
 func (b *Board) Hear(_ spec.Node, r *shoalv1.ReportRequest) {
-	if r.GetMesh() == nil && r.GetMeshWaits() == "" {
+	if r.GetMesh() == nil && r.GetMeshWaits() == "" && len(r.GetWays()) == 0 {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		delete(b.reports, r.GetNode())
 		return
 	}
 	now := report{waits: clip(r.GetMeshWaits()), at: time.Now()}

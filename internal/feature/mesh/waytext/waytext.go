@@ -1,4 +1,4 @@
-// Package waytext has the words for the ways of the mesh, which node ls, doctor, trace and the page share.
+// Package waytext has the words for the ways between nodes, which node ls, doctor, trace and the page share.
 package waytext
 
 import (
@@ -17,6 +17,10 @@ const (
 	Relayed    = "relay"
 	RelayedTCP = "relay-tcp"
 	None       = "none"
+
+	// Without the mesh, a way's kind is its cipher.
+	ESP       = "esp"
+	WireGuard = "wireguard"
 )
 
 // Short describes a way without its reason: "relay node1 21 ms".
@@ -25,6 +29,10 @@ func Short(w *shoalv1.Way) string {
 	switch kind {
 	case None:
 		return "no path"
+	case ESP:
+		return "ESP"
+	case WireGuard:
+		return "WireGuard"
 	case LAN:
 		kind = "LAN"
 	case TCP:

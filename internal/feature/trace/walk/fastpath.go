@@ -32,7 +32,7 @@ func (w *walk) fastPath(r *route) {
 		case name == "":
 		case strings.Contains(name, reserved.Folding):
 			if p.Proto() == unix.IPPROTO_TCP {
-				w.step("folding", "if that node folds too, packets of a busy connection but SYNs and resets may pass WireGuard without VXLAN", name)
+				w.step("folding", "if that node folds too, packets of a busy connection but SYNs and resets may be encrypted without VXLAN", name)
 			}
 		default:
 			w.step("host bypass", "after the host has passed a packet to or from that node, others but SYNs and resets may skip the host's rules for 0.1 s", name)

@@ -94,16 +94,24 @@ func (w *walk) leave(t *shoalv1.TraceTunnel) error {
 			return nil
 		}
 		if encrypts(r.dev) {
-			w.step(r.dev, "is encrypted by WireGuard", "")
+			w.step(r.dev, "is encrypted by "+cipherOf(r.dev), "")
 		}
 		w.out.End, w.out.Tunnel = trace.Tunnel, t
 		return nil
 	})
 }
 
-// encrypts reports whether a device of the host is one of Shoal's WireGuard devices.
+// encrypts reports whether a device of the host is one of Shoal's for WireGuard or ESP.
 func encrypts(dev string) bool {
 	return strings.HasPrefix(dev, reserved.DevWireGuard) || dev == reserved.DevMesh
+}
+
+// cipherOf names the cipher of a device that encrypts.
+func cipherOf(dev string) string {
+	if dev == reserved.DevESP {
+		return "ESP"
+	}
+	return "WireGuard"
 }
 
 // encrypt finds the source address of an encrypted network's VXLAN packets: that of the
@@ -151,7 +159,7 @@ func (w *walk) enter(h *hop) error {
 	w.p.IIF, w.p.IIFIndex = l.Attrs().Name, h.dev
 	how := "arrives from "
 	if encrypts(l.Attrs().Name) {
-		how = "is decrypted by WireGuard, from "
+		how = "is decrypted by " + cipherOf(l.Attrs().Name) + ", from "
 	}
 	w.step(l.Attrs().Name, how+src.String(), "")
 	return nil

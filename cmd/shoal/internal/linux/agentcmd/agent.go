@@ -29,7 +29,7 @@ import (
 // New returns the command 'agent'.
 func New(c *cli.Env) *cobra.Command {
 	cfg := agent.Config{Version: c.Version}
-	var runDir, dataPath, fastPath, wireGuard, logLevel, logFormat, dockerEngine string
+	var runDir, dataPath, fastPath, wireGuard, cipher, logLevel, logFormat, dockerEngine string
 	var hidden, engineLabels, ulimits []string
 	var stopTasks bool
 	var pageFlags uiFlags
@@ -121,6 +121,10 @@ Their sockets would give a task control of the cluster or the node.`,
 			if !slices.Contains(wireGuards, wireGuard) {
 				return cli.UsageError(cmd, fmt.Errorf("--wireguard %q: use auto, kernel or userspace", wireGuard))
 			}
+			if !slices.Contains(ciphers, cipher) {
+				return cli.UsageError(cmd, fmt.Errorf("--cipher %q: use auto or wireguard", cipher))
+			}
+			cfg.ForceWireGuard = cipher == "wireguard"
 			if os.Geteuid() != 0 {
 				return fmt.Errorf("the agent needs root for network namespaces and devices: run it as root or with systemd")
 			}
@@ -183,6 +187,8 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringVar(&wireGuard, "wireguard", "auto",
 		"WireGuard of encrypted networks and the mesh: kernel, userspace (a process, which needs /dev/net/tun), or auto (kernel if "+
 			"the kernel has it, else userspace)")
+	f.StringVar(&cipher, "cipher", "auto",
+		"cipher between this node and others: auto (ESP where it works, else WireGuard), or wireguard, which can use more cores for one pair")
 	f.StringVar(&cfg.SocketGroup, "socket-group", agent.DefaultSocketGroup, "group allowed to use the agent's socket (equivalent to root on the cluster); if the group doesn't exist, only root can")
 	f.StringVar(&cfg.DockerSocket, "docker-socket", "", "socket to serve Docker's API on, for the docker command; none: don't serve it (default: docker.sock in --run-dir)")
 	f.StringVar(&dockerEngine, "docker-engine", "", "socket of this machine's Docker Engine, whose containers can use Shoal's networks; off: leave Docker alone (default "+engine.DefaultHost+"; with another --instance: off)")
@@ -212,6 +218,7 @@ Their sockets would give a task control of the cluster or the node.`,
 	_ = cmd.RegisterFlagCompletionFunc("log-format", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("data-path", cobra.FixedCompletions(DataPaths, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("fast-path", cobra.FixedCompletions(fastPaths, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("cipher", cobra.FixedCompletions(ciphers, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("wireguard", cobra.FixedCompletions(wireGuards, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -226,6 +233,9 @@ var fastPaths = []string{"auto", "network", "off", "6.1", "6.12"}
 
 // wireGuards are the values of --wireguard.
 var wireGuards = []string{"auto", vxlan.WireGuardKernel, vxlan.WireGuardUserspace}
+
+// ciphers are the values of --cipher.
+var ciphers = []string{"auto", "wireguard"}
 
 // defaultInstance is that of the only agent on a machine.
 const defaultInstance = "shoal"

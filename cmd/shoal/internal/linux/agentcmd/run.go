@@ -34,6 +34,7 @@ import (
 	"github.com/shoalnet/shoal/internal/plane/backends"
 	backendsnft "github.com/shoalnet/shoal/internal/plane/backends/nft"
 	"github.com/shoalnet/shoal/internal/plane/dns"
+	esphost "github.com/shoalnet/shoal/internal/plane/esp/host"
 	"github.com/shoalnet/shoal/internal/plane/ingress"
 	ingressnft "github.com/shoalnet/shoal/internal/plane/ingress/nft"
 	lanhost "github.com/shoalnet/shoal/internal/plane/lan/host"
@@ -81,6 +82,8 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 		cfg.WireGuard, cfg.WireGuardInstalled, cfg.Unheard = dp.ProbeWireGuard, dp.WireGuardInstalled, dp.Unheard
 		cfg.WireGuardKind = dp.WireGuardKind
 	}
+	ipsec := &esphost.Kernel{Instance: cfg.Instance}
+	cfg.ESP = ipsec
 	cfg.Taps = &vxlan.Taps{}
 	cfg.OpenProber = func(netns string) (agent.Prober, error) { return vxlan.OpenProber(netns) }
 	if err := ingressnft.Probe(); err != nil {
@@ -121,7 +124,8 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	cfg.Cleanup = func() error {
 		dp.Close() // the cleaner can't remove the table that dp owns
 		return errors.Join(addresses.Cleanup(), os.RemoveAll(cfg.Addresses.File), proxies.Cleanup(), slots.Cleanup(), translations.Cleanup(),
-			carrier.Cleanup(), names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), cleaner.Cleanup(), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
+			carrier.Cleanup(), names.Cleanup(), lans.Cleanup(), closeFastPath(), ports.Cleanup(), ipsec.Cleanup(),
+			cleaner.Cleanup(), cgroup.Clear(cgroup.Root+"/"+cfg.Instance))
 	}
 	cfg.HostRoutes = func() []netip.Prefix {
 		rs, err := nl.HostRoutes()

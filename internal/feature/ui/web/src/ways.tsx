@@ -1,4 +1,4 @@
-// A node's ways through the mesh.
+// A node's ways through the mesh, or else their ciphers.
 import { Section, Table } from "./parts";
 import type { Way } from "./types";
 
@@ -14,8 +14,8 @@ function wayRow({ node, text, lost, why }: Way) {
 
 export function Ways({ ways }: { ways: Way[] }) {
   return (
-    <Section title="Paths through the mesh">
-      <Table head={["To", "Path and round trip", "Why not direct"]} rows={ways} row={wayRow} empty="None." />
+    <Section title="Paths to other nodes">
+      <Table head={["To", "Path", "Why no faster one"]} rows={ways} row={wayRow} empty="None." />
     </Section>
   );
 }
