@@ -58,7 +58,7 @@ func cantJoinEncrypted(why error) error {
 
 // prove waits until encrypted packets pass, and lets the tasks begin.
 func (m *member) prove(ctx context.Context) (warning string, err error) {
-	warning, err = m.encryption.Prove(ctx, encryptionnode.ProofTime, func(id string) *spec.Node {
+	warning, err = m.encryption.Prove(ctx, func(id string) *spec.Node {
 		if a := m.assigned.Get(); a != nil {
 			return a.Node(id)
 		}

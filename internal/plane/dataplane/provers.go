@@ -17,7 +17,10 @@ func provers(in inputs, partners []*spec.Node) (out []*spec.Node) {
 		return nil
 	}
 	self := a.Node(in.self)
-	if self == nil || len(partners) == len(a.Nodes) || self.Encrypts && self.Role != spec.RoleManager {
+	if self == nil || len(partners) == len(a.Nodes) {
+		return nil
+	}
+	if self.Encrypts && self.Role != spec.RoleManager {
 		return nil
 	}
 	for i := range a.Nodes {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// ProofTime is the usual limit of Prove. It allows for several lost handshakes.
-	ProofTime = 15 * time.Second
+	// proofTime is the limit of Prove. It allows for several lost handshakes.
+	proofTime = 15 * time.Second
 	// proofGrace is how long the other nodes may take after the first has answered.
 	proofGrace = 2 * time.Second
 	// proofTick is the time between two reads of answers. Every proofSend'th read also sends.
@@ -28,8 +28,8 @@ const (
 // Prove waits until this node has its WireGuard device, and an echo has passed VXLAN and WireGuard to another node and back.
 // It asks its peers that are up, which are the managers in a large cluster. One answer is enough, because another node
 // may be at fault. The warning then names the silent ones.
-func (s *Status) Prove(ctx context.Context, limit time.Duration, nodes func(id string) *spec.Node) (warning string, err error) {
-	p := &proof{Status: s, nodes: nodes, end: time.Now().Add(limit)}
+func (s *Status) Prove(ctx context.Context, nodes func(id string) *spec.Node) (warning string, err error) {
+	p := &proof{Status: s, nodes: nodes, end: time.Now().Add(proofTime)}
 	defer p.shut()
 	missing := p.look(0)
 	for tick := 1; missing != nil && time.Now().Before(p.end); tick++ {
