@@ -42,7 +42,7 @@ func TestAddressByRoute(t *testing.T) {
 	long(t)
 	t.Parallel()
 	const addr4, addr6 = "203.0.113.10", "2001:db8:5::10"
-	s := holderLab(t, "bird", lab.Options{Unencrypted: true})
+	s := holderLab(t, "bird", lab.Options{})
 	manual, err := os.ReadFile("../docs/guides/floating-addresses.md")
 	s.must(err)
 	conf := regexp.MustCompile("(?s)```\n(# /etc/bird/bird.conf.*?)```").FindSubmatch(manual)
