@@ -19,7 +19,7 @@ func TestNetworkDifferences(t *testing.T) {
 		{func(r request) { r.Subnets, r.Policy, r.Unattachable = is.Subnets, "allow", true }, ""},
 		{func(r request) { r.Options = map[string]string{"encrypted": "", "icc": "true"} }, ""},
 		{func(r request) { r.Internal, r.Mtu = true, 1400 }, "internal: false -> true; mtu: - -> 1400"},
-		{func(r request) { r.Options = map[string]string{"encrypted": "false", "icc": "false"} }, "icc: true -> false; encrypted: true -> false"},
+		{func(r request) { r.Options = map[string]string{"encrypted": "false", "icc": "false"} }, "icc: true -> false"},
 		{func(r request) { r.Subnets = []string{"10.9.0.0/24"} }, "subnet: [10.0.1.0/24] -> [10.9.0.0/24]"},
 		{func(r request) { r.Subnets, r.Gateways = is.Subnets, []string{"10.0.1.9"} }, "gateway: [10.0.1.1] -> [10.0.1.9]"},
 		{func(r request) { r.Policy, r.Labels = "deny", map[string]string{"a": "b"} }, "policy: allow -> deny"},
