@@ -67,7 +67,11 @@ func TestTurnEncryptionOff(t *testing.T) {
 				_, _, wireguard := s.tap("", false)
 				was := plain.Load()
 				s.eventually(slow(10*time.Second), func() error {
-					if want && plain.Load() < was+20 || !want && wireguard.Load() < 200 {
+					enough := wireguard.Load() >= 200
+					if want {
+						enough = plain.Load() >= was+20
+					}
+					if !enough {
 						return fmt.Errorf("the underlay saw %d readable packets, and %d of WireGuard", plain.Load()-was, wireguard.Load())
 					}
 					return nil

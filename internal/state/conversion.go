@@ -282,10 +282,13 @@ func (cs Conversions) setCluster(e spec.Encryption) {
 func (cs Conversions) Lagging() (names []string) {
 	e := cs.env.Encryption()
 	for _, w := range cs.where(func(n *spec.Network) bool {
-		if e.Off == spec.DecryptRelease {
-			return n.Decrypting != ""
+		switch e.All {
+		case spec.EncryptSend:
+			return !n.Encrypted
+		case spec.EncryptRefuse:
+			return n.Encrypting != ""
 		}
-		return e.All == spec.EncryptSend && !n.Encrypted || e.All == spec.EncryptRefuse && n.Encrypting != ""
+		return e.Off == spec.DecryptRelease && n.Decrypting != ""
 	}) {
 		names = append(names, w.Name)
 	}

@@ -97,7 +97,8 @@ func TestEncryptionGoesOnAndOff(t *testing.T) {
 					at, vnis[n.ID] = span{rung(n), rung(n)}, n.WireVNI()
 				}
 				at = span{min(at.low, rung(n)), max(at.high, rung(n))}
-				if at.high-at.low > 1 || n.WireVNI() != vnis[n.ID] || cluster.Encrypt && !n.Encrypted {
+				exposed := cluster.Encrypt && !n.Encrypted
+				if at.high-at.low > 1 || n.WireVNI() != vnis[n.ID] || exposed {
 					t.Fatalf("seed %d: nodes are at %v, the VNI was %d, and the cluster encrypts: %t: %+v", seed, at, vnis[n.ID], cluster.Encrypt, n)
 				}
 				if completed != nil && completed.Network == n.ID {

@@ -53,8 +53,8 @@ func (p *Plan) network(n networkRequest, is *shoalv1.Network) (Change, error) {
 // encrypts reports whether a request turns encryption on for a network, or has to wait for that.
 func encrypts(is *shoalv1.Network, want *shoalv1.CreateNetworkRequest) bool {
 	encrypted, _, _ := spec.ParseEncrypted(want.Options)
-	changes := is.GetEncrypting() != "" || is.GetDecrypting() != ""
-	return encrypted && is.Driver == spec.DriverOverlay && (!is.GetEncrypted() || changes)
+	unfinished := !is.GetEncrypted() || is.GetEncrypting() != "" || is.GetDecrypting() != ""
+	return encrypted && is.Driver == spec.DriverOverlay && unfinished
 }
 
 // asksForEncryption reports whether a request adds the option to a network that the cluster encrypts. The network then

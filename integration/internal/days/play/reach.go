@@ -173,7 +173,8 @@ func (t *turn) checkEncryption() {
 	for name, n := range t.now.networks {
 		was := t.before.networks[name]
 		_, own := was.GetOptions()[spec.OptEncrypted]
-		turnedOff := was.GetDecrypting() != "" || t.Has("--opt=encrypted=false") || t.Has("--encrypt=false") && !own
+		withCluster := t.Has("--encrypt=false") && !own
+		turnedOff := was.GetDecrypting() != "" || t.Has("--opt=encrypted=false") || withCluster
 		stays := was.GetEncrypted() && was.GetId() == n.GetId() && !turnedOff
 		if must := stays || all && n.GetDriver() == spec.DriverOverlay; must && !n.GetEncrypted() {
 			t.report("3/unencrypted", name, nil, "the network or the cluster was encrypted")

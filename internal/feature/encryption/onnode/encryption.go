@@ -194,7 +194,7 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 	defer s.checkSteps(r)
 	text, ok := s.Text()
 	switch {
-	case !ok && s.cfg.Keys().On() && (s.needed(n) || s.all()):
+	case !ok && s.cfg.Keys().On() && s.needed(n):
 		r.Add("encryption", doctor.Warn(text, ""))
 		return
 	case !ok:
@@ -226,13 +226,13 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 
 // needed reports whether the cluster may have an encrypted network. Its keys outlast the last one.
 func (s *Status) needed(n *doctor.Node) bool {
-	if n.Cluster == nil {
+	if n.Cluster == nil || s.all() {
 		return true
 	}
 	if c := n.Cluster(); c.HasAll {
 		return slices.ContainsFunc(c.Networks, (*shoalv1.Network).GetEncrypted)
 	}
-	return s.all() // the managers' doctor and the services' tasks tell of the others
+	return false // the managers' doctor and the services' tasks tell of the others
 }
 
 // Observed wakes the reports when the node has other keys: nobody can send to it before the
