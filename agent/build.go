@@ -190,7 +190,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 	m.encryption = encryptionnode.New(encryptionnode.Config{
 		EncryptionPort: m.cfg.EncryptionPort, WireGuard: m.cfg.WireGuard, WireGuardInstalled: m.cfg.WireGuardInstalled,
 		Unheard: m.paths.Unheard, All: id.Cluster.Encrypt, InMesh: id.InMesh(), Overlay: m.data.Overlay, Changed: m.reports.Wake,
-		Joins:         m.proven != nil,
+		Joins: m.proven != nil, Greeted: m.cfg.Unheard,
 		Keys:          func() spec.Encryption { return m.assigned.Get().Encryption() },
 		WireGuardKind: m.cfg.WireGuardKind, View: m.data.View, OpenProber: encryptionnode.Opens(m.cfg.OpenProber), Bypass: m.data.BypassFailed,
 	})

@@ -252,3 +252,19 @@ func encryptedNetwork(t *testing.T, ip string, all bool) {
 	ask("after the node is back", 2)
 	quiet("in the end")
 }
+
+// TestRotationWaitsForItsPort: new keys have the other of two ports. While a firewall blocks that, the old ones stay.
+func TestRotationWaitsForItsPort(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := own(t, "rot", lab.Options{Nodes: 2, Managers: 1})
+	s.whoami("web", 1, "--constraint node.hostname==node2")
+	s.ok("node1", "shoal run -d --name c1 --node node1 --network default -- sleep 1d")
+	mend := s.dropInput("node2", "udp dport 7947")
+	s.fails("node1", "no answer by WireGuard from node2: open both UDP ports 7947 and 7948", "shoal net rotate-keys --timeout 12s")
+	s.fair("with the old keys", s.inTask("c1", "-n 10 -timeout %s http://web/", slow(2*time.Second)), 1)
+	s.doctorNames("node1", "the new keys can't be used")
+	mend()
+	s.eventually(slow(40*time.Second), func() error { return contains(s.ok("node1", "shoal info"), "generation 2") })
+	s.fair("with the new keys", s.inTask("c1", "-n 10 -timeout %s http://web/", slow(2*time.Second)), 1)
+}

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 )
 
 // TestESP: two nodes use ESP by themselves, with folded TCP. They change their keys and their cipher without a lost
-// packet, and their connections survive what breaks ESP. The underlay can read nothing meanwhile.
+// packet. The underlay can read nothing meanwhile.
 func TestESP(t *testing.T) {
 	w := newESPLab(t, "esp", lab.Options{Nodes: 2, Managers: 1})
 	w.uses("esp", "")
@@ -20,12 +21,18 @@ func TestESP(t *testing.T) {
 	w.wantIn("node ls", w.ok("node1", "shoal node ls -o wide"), "node2: ESP", "node1: ESP")
 	w.wantIn("doctor", w.ok("node1", "shoal doctor"), "to node2: ESP")
 	w.wantIn("trace", w.ok("node1", "shoal trace client web:%d", twinPort), "is encrypted by ESP", "is decrypted by ESP")
+	w.changesWithoutLoss()
+}
+
+// TestESPUnderFaults: connections survive what breaks ESP, also where the kernel checks reverse paths strictly.
+func TestESPUnderFaults(t *testing.T) {
+	w := newESPLab(t, "espf", lab.Options{Nodes: 2, Managers: 1})
 	for _, host := range w.hosts {
 		w.shell(host, "sysctl -q net.ipv4.conf.all.rp_filter=1")
 	}
+	w.uses("esp", "")
+	w.losesNothing(w.inbox(w.routes[routeFar]), "without an agent", w.withoutAgent)
 	line := w.line("client", "web", 9000)
-	w.changesWithoutLoss()
-	line.say("after the changes")
 	w.survivesFlushes(line)
 	w.survivesFirewalls(line)
 	line.close()
@@ -75,7 +82,6 @@ func (w espLab) changesWithoutLoss() {
 		w.restartWith("node2", "--cipher", "auto")
 		w.uses("esp", "")
 	})
-	w.losesNothing(box, "without an agent", w.withoutAgent)
 }
 
 // withoutAgent kills an agent until its kernel has returned to WireGuard.
@@ -89,7 +95,8 @@ func (w espLab) withoutAgent() {
 func (w espLab) awaitNoESP(host string) {
 	w.Helper()
 	w.eventually(esp.Lease+3*time.Second, func() error {
-		if routes := w.shell(host, "ip route get 240.83.64.1; ip route get 240.83.0.1 2>&1 || true; ip route get fd53:686f:616c:e::4001 2>&1 || true"); contains(routes, reserved.DevESP) == nil {
+		routes := w.shell(host, "for to in 240.83.0.1 240.83.64.1 fd53:686f:616c:e::4001; do ip route get $to 2>&1 || true; done")
+		if strings.Contains(routes, reserved.DevESP) {
 			return fmt.Errorf("the kernel still sends by ESP: %s", routes)
 		}
 		return nil

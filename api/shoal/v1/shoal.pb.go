@@ -717,7 +717,7 @@ func (x *RotateEncryptionRequest) GetLook() bool {
 type RotateEncryptionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Encryption    *Encryption            `protobuf:"bytes,1,opt,name=encryption,proto3" json:"encryption,omitempty"`
-	Waits         []string               `protobuf:"bytes,2,rep,name=waits,proto3" json:"waits,omitempty"` // names of nodes that have no new key yet, while keys are rotated
+	Waits         []string               `protobuf:"bytes,2,rep,name=waits,proto3" json:"waits,omitempty"` // names of nodes that have no new key yet, while keys are rotated; or a name and why its key can't be used
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16658,6 +16658,7 @@ type ReportRequest struct {
 	EncryptionKeys []*EncryptionKey `protobuf:"bytes,52,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
 	// Why the node has not completed a step that turns encryption on or off, by network ID. The cluster's step has the key "".
 	EncryptingWaits map[string]string        `protobuf:"bytes,130,rep,name=encrypting_waits,json=encryptingWaits,proto3" json:"encrypting_waits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	RotationWaits   string                   `protobuf:"bytes,210,opt,name=rotation_waits,json=rotationWaits,proto3" json:"rotation_waits,omitempty"` // why the node can't send with the newest keys yet
 	ImagesSum       uint64                   `protobuf:"fixed64,23,opt,name=images_sum,json=imagesSum,proto3" json:"images_sum,omitempty"`
 	Images          []*HeldImage             `protobuf:"bytes,24,rep,name=images,proto3" json:"images,omitempty"`
 	Findings        map[string]*Finding      `protobuf:"bytes,60,rep,name=findings,proto3" json:"findings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`                             // by the task's ID
@@ -16912,6 +16913,13 @@ func (x *ReportRequest) GetEncryptingWaits() map[string]string {
 		return x.EncryptingWaits
 	}
 	return nil
+}
+
+func (x *ReportRequest) GetRotationWaits() string {
+	if x != nil {
+		return x.RotationWaits
+	}
+	return ""
 }
 
 func (x *ReportRequest) GetImagesSum() uint64 {
@@ -30809,7 +30817,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
-	"\aprimary\x18\x03 \x01(\bR\aprimary\"\x98\x14\n" +
+	"\aprimary\x18\x03 \x01(\bR\aprimary\"\xc0\x14\n" +
 	"\rReportRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x128\n" +
 	"\x05tasks\x18\x02 \x03(\v2\".shoal.v1.ReportRequest.TasksEntryR\x05tasks\x12\x1d\n" +
@@ -30847,7 +30855,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bencrypts\x182 \x01(\bR\bencrypts\x12!\n" +
 	"\fencrypts_why\x183 \x01(\tR\vencryptsWhy\x12@\n" +
 	"\x0fencryption_keys\x184 \x03(\v2\x17.shoal.v1.EncryptionKeyR\x0eencryptionKeys\x12X\n" +
-	"\x10encrypting_waits\x18\x82\x01 \x03(\v2,.shoal.v1.ReportRequest.EncryptingWaitsEntryR\x0fencryptingWaits\x12\x1d\n" +
+	"\x10encrypting_waits\x18\x82\x01 \x03(\v2,.shoal.v1.ReportRequest.EncryptingWaitsEntryR\x0fencryptingWaits\x12&\n" +
+	"\x0erotation_waits\x18\xd2\x01 \x01(\tR\rrotationWaits\x12\x1d\n" +
 	"\n" +
 	"images_sum\x18\x17 \x01(\x06R\timagesSum\x12+\n" +
 	"\x06images\x18\x18 \x03(\v2\x13.shoal.v1.HeldImageR\x06images\x12A\n" +

@@ -39,7 +39,7 @@ when all nodes have new ones, or after an hour if a node is down. Keys are also 
 			goal := now.GetEncryption().GetNewest()
 			for end := time.Now().Add(wait); now.GetEncryption().GetUse() < goal; {
 				if time.Now().After(end) {
-					return cli.Pending("timed out after %s: nodes without a new key: %s: the rotation continues, see 'shoal net rotate-keys --show'", wait, orNone(now.Waits))
+					return cli.Pending("timed out after %s: waiting for %s: the rotation continues, see 'shoal net rotate-keys --show'", wait, orNone(now.Waits))
 				}
 				if !sleep.For(cmd.Context(), 100*time.Millisecond) {
 					return cmd.Context().Err()

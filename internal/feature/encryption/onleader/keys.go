@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -20,7 +21,7 @@ import (
 // generation of keys, so that each step leaves a way for every packet:
 //
 //	newest + 1   every node makes a key, and announces it
-//	use          once every node that is ready has everybody's new key: nodes send with it
+//	use          once every node that is ready has everybody's new key, and answers by it: nodes send with it
 //	keep         once they all do: the old keys and their devices are removed
 //
 // A node whose agent is down makes no new key, and the others go on with its old one. They wait
@@ -42,15 +43,38 @@ const (
 )
 
 // Keys rotates the keys of encrypted networks.
-type Keys struct{ h *leader.Host }
+type Keys struct {
+	h *leader.Host
+
+	mu    sync.Mutex
+	waits map[string]string // why a node can't send with the newest keys, by its ID
+}
 
 var _ interface {
+	leader.Hearer
 	leader.Runner
 	leader.Amender
 } = (*Keys)(nil)
 
 // NewKeys returns Keys.
-func NewKeys(h *leader.Host) *Keys { return &Keys{h} }
+func NewKeys(h *leader.Host) *Keys { return &Keys{h: h, waits: map[string]string{}} }
+
+// Hear takes from a report why its node can't send with the newest keys.
+func (s *Keys) Hear(n spec.Node, r *shoalv1.ReportRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.GetRotationWaits() == "" {
+		delete(s.waits, n.ID)
+		return
+	}
+	s.waits[n.ID] = leader.Clip(r.GetRotationWaits(), maxWait)
+}
+
+func (s *Keys) waitOf(n spec.Node) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waits[n.ID]
+}
 
 // nextEncryption returns the next step, if it can be taken now. settled reports whether a node
 // follows the newest assignment. It is pure.
@@ -98,7 +122,7 @@ func (s *Keys) Lead(ctx context.Context) {
 			if was = st.Encryption(); !was.On() {
 				return
 			}
-			settled := func(n spec.Node) bool { return s.h.Reports.Applied(n.ID) >= st.UrgentIndex(n.ID) }
+			settled := func(n spec.Node) bool { return s.h.Reports.Applied(n.ID) >= st.UrgentIndex(n.ID) && s.waitOf(n) == "" }
 			next, due = nextEncryption(was, st.Nodes(), settled, time.Now())
 		})
 		if !due {
@@ -159,6 +183,8 @@ func (s *Keys) RotateEncryption(ctx context.Context, req *shoalv1.RotateEncrypti
 	for _, n := range nodes {
 		if _, has := spec.ToPeerKeys(n.EncryptionKeys).Of(e.Newest); n.Encrypts && !has && !spec.InMesh(n.Addr) {
 			out.Waits = append(out.Waits, n.Name)
+		} else if why := s.waitOf(n); why != "" {
+			out.Waits = append(out.Waits, n.Name+" ("+why+")")
 		}
 	}
 	return out, nil

@@ -37,7 +37,10 @@ type Config struct {
 	Unheard            func() []netip.Addr
 	WireGuardKind      func() string
 
-	Joins   bool                   // the node offers no encrypted networks before Prove has succeeded
+	Joins bool // the node offers no encrypted networks before Prove has succeeded
+	// Greeted is Unheard with the nodes that have had no time to answer.
+	Greeted func() []netip.Addr
+
 	InMesh  bool                   // the mesh encrypts for the node, which has no keys of its own
 	All     bool                   // the cluster encrypted all networks when the node joined
 	Keys    func() spec.Encryption // returns which keys the cluster uses
@@ -150,7 +153,7 @@ func (s *Status) OwnKeys() []spec.EncryptionKey {
 
 // Report adds what the managers need to know for encrypted networks.
 func (s *Status) Report(r *shoalv1.ReportRequest) {
-	r.EncryptingWaits = s.waits()
+	r.EncryptingWaits, r.RotationWaits = s.waits(), s.rotationWaits(s.cfg.Greeted)
 	if err := s.cantEncrypt(); err != nil {
 		r.EncryptsWhy = err.Error()
 		return
@@ -201,24 +204,14 @@ func (s *Status) Check(_ context.Context, n *doctor.Node, r *doctor.Report) {
 		r.Add("encryption", doctor.OK(text))
 		return
 	}
-	var silent []string
-	v := n.View()
-	for _, a := range s.cfg.Unheard() {
-		number, _ := spec.EncryptedNode(a)
-		if v == nil {
-			continue
-		}
-		for _, p := range v.Peers {
-			if p.Number == number && p.Liveness == spec.PeerAlive && !slices.Contains(silent, p.Name) {
-				silent = append(silent, p.Name)
-			}
-		}
+	if why := s.rotationWaits(s.cfg.Unheard); why != "" {
+		r.Add("encryption", doctor.Warn("the new keys can't be used, so the old ones stay: "+why, ""))
 	}
+	silent, _ := silentNodes(n.View(), s.cfg.Unheard())
 	if len(silent) == 0 {
 		r.Add("encryption", doctor.OK(text))
 		return
 	}
-	slices.Sort(silent)
 	r.Add("encryption", doctor.Error(fmt.Sprintf("no answer by WireGuard from %s, so traffic on encrypted networks to there is lost", strings.Join(silent, ", ")),
 		fmt.Sprintf("open UDP ports %d and %d only between the nodes, in both directions, in the firewalls of the nodes and of the network", s.cfg.EncryptionPort, s.cfg.EncryptionPort+1)).
 		Because(cause.TunnelsSilent, cause.Nodes, cause.List(silent...)))

@@ -94,12 +94,12 @@ func (p *Part) review(x *pair, now time.Time) {
 	case p.place.unable != nil, s.Out[0] != p.place.state(x.Peer, s.Out[0].SPI), now.Sub(s.made) > keyAge+2*keyPatience:
 		x.session = nil
 	case p.have.At.After(s.made) && !p.have.Keyed(s.Session):
-		p.cfg.Log.Warn("the kernel has lost the keys for ESP; making new ones", "node", x.Name)
+		p.cfg.Log.Warn("the kernel has lost the keys for ESP; making new ones", "peer", x.Name)
 		x.pause = min(x.pause, firstPause/4) // the other node's packets are lost meanwhile
 		x.fail(errFlushed, now)
 	case x.proof.failed(now):
 		if !x.proof.passed.IsZero() {
-			p.cfg.Log.Info("probes of ESP aren't answered; using WireGuard", "node", x.Name)
+			p.cfg.Log.Info("probes of ESP aren't answered; using WireGuard", "peer", x.Name)
 		}
 		x.fail(errSilent, now)
 	}
