@@ -42,8 +42,10 @@ func (t tableOf) rules(instance string) nft.Ruleset {
 	from, to := r(nft.NFProto(false), nft.SAddr(expr.CmpOpEq, spec.MeshPrefix)), r(nft.NFProto(false), nft.DAddr(expr.CmpOpEq, spec.MeshPrefix))
 	outside, forwarded := nft.Because(whyOutside, nft.Drop), nft.Because(whyForwarded, nft.Drop)
 	stranger := r(nft.IIFNot(dev), nft.IIFNot("lo"), nft.IIFNot(tasks), outside)
+	// WireGuard's own packets are nearly all that the input sees, so the first rule lets them skip the others.
+	unrelated := r(nft.NFProto(false), nft.SAddr(expr.CmpOpNeq, spec.MeshPrefix), nft.DAddr(expr.CmpOpNeq, spec.MeshPrefix), nft.Accept)
 	rs := nft.Ruleset{Family: nftables.TableFamilyINet, Name: instance + reserved.TableMesh, Chains: []nft.Chain{
-		nft.At(reserved.MeshIn, append([]nft.Rule{r(from, stranger), r(to, stranger)}, t.ofTasks()...)...),
+		nft.At(reserved.MeshIn, append([]nft.Rule{unrelated, r(from, stranger), r(to, stranger)}, t.ofTasks()...)...),
 		nft.At(reserved.MeshOut, r(to, nft.OIFNot(dev), nft.OIFNot("lo"), outside),
 			r(from, nft.OIFNot(dev), nft.OIFNot("lo"), nft.OIFNot(tasks), outside)),
 		nft.At(reserved.MeshThrough, r(nft.IIF(dev), nft.OIFNot(tasks), forwarded), r(nft.OIF(dev), nft.IIFNot(tasks), forwarded),
@@ -55,8 +57,8 @@ func (t tableOf) rules(instance string) nft.Ruleset {
 	if kernelPort != 0 {
 		wireGuard := nft.Of(nft.LoadTransport(1, atPayload, 1), &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{mesh.Magic}})
 		rs.Chains = append(rs.Chains,
-			nft.At(reserved.ToKernel, changePort(r(nft.IIFNot("lo"), wireGuard), atDestPort, port, kernelPort)...),
-			nft.At(reserved.FromKernel, changePort(nft.OIFNot("lo"), atSourcePort, kernelPort, port)...))
+			nft.At(reserved.ToKernel, changePort(r(notLoopback(expr.MetaKeyIIF), wireGuard), atDestPort, port, kernelPort)...),
+			nft.At(reserved.FromKernel, changePort(notLoopback(expr.MetaKeyOIF), atSourcePort, kernelPort, port)...))
 	}
 	return rs
 }
@@ -87,6 +89,12 @@ func (t tableOf) ofTasks() []nft.Rule {
 	return append(rules, nft.Join(task, nft.Because(whyHost, refuse)))
 }
 
+// notLoopback compares a device's index, which costs each packet much less than its name.
+func notLoopback(key expr.MetaKey) nft.Rule {
+	const loopback = 1 // in every namespace
+	return nft.Of(&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, loopback)})
+}
+
 // portIs matches two bytes of a transport header.
 func portIs(at uint32, value uint16) nft.Rule {
 	return nft.Of(nft.LoadTransport(1, at, 2), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, value)})
@@ -100,8 +108,9 @@ func changePort(match nft.Rule, at uint32, from, to uint16) []nft.Rule {
 				CsumType: sum, CsumOffset: sumAt}), nft.Accept)
 	}
 	match = nft.Join(nft.L4Proto(unix.IPPROTO_UDP), portIs(at, from), match)
+	summed := nft.Of(nft.LoadTransport(1, atChecksum, 2), &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{0, 0}})
 	return []nft.Rule{
-		nft.Join(match, portIs(atChecksum, 0), change(expr.CsumTypeNone, 0)), // 0 means none, and must stay
-		nft.Join(match, change(expr.CsumTypeInet, atChecksum)),
+		nft.Join(match, summed, change(expr.CsumTypeInet, atChecksum)),
+		nft.Join(match, change(expr.CsumTypeNone, 0)), // 0 means none, and must stay
 	}
 }
