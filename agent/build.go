@@ -176,7 +176,7 @@ func (m *member) buildNetwork(id identity.Identity) {
 		Watch:  func(nodes []string) { m.g.Distances().Watch(nodes); m.pairs.Watch(nodes) },
 		Reread: m.data.Overlay.Wake, VolatileDir: m.cfg.VolatileDir,
 		OpenProber: m.cfg.OpenProber, UnderlayMTU: m.cfg.UnderlayMTU, UnderlayDevices: m.cfg.UnderlayDevices,
-		Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
+		Throttle: m.cfg.Throttle, Unheard: m.cfg.Unheard, EncryptionPort: m.cfg.EncryptionPort, Log: m.log,
 		Changed: func() { m.data.Wake(); m.reports.Wake() },
 	})
 	m.address = &address.Watcher{

@@ -36,6 +36,7 @@ import (
 	"github.com/shoalnet/shoal/internal/plane/lan"
 	"github.com/shoalnet/shoal/internal/plane/multicast"
 	"github.com/shoalnet/shoal/internal/plane/policy"
+	"github.com/shoalnet/shoal/internal/plane/throttle"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/overlay"
@@ -169,6 +170,8 @@ type Config struct {
 	OpenProber func(netns string) (Prober, error)
 	// Taps tell which networks have traffic; nil: the node watches all others closely.
 	Taps Taps
+	// Throttle limits the tasks on overloaded paths; nil: nothing does.
+	Throttle throttle.Kernel
 	// UnderlayMTU is the MTU of the routes to the other nodes, in bytes, 0
 	// if it is unknown; nil: the others are not told.
 	UnderlayMTU func() int

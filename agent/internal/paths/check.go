@@ -18,7 +18,10 @@ import (
 // CheckOwn reports the blocked paths between this node and others. It includes those that the others have told
 // the managers of, because this node may have no reason to probe them.
 func (w *Watcher) CheckOwn(_ context.Context, node *doctor.Node, r *doctor.Report) {
-	dark, n := w.paths.dark()
+	dark, n := w.blocked()
+	if names := w.overloaded(); len(names) > 0 {
+		r.Add("paths", overloadFinding(names...))
+	}
 	told := slices.DeleteFunc(slices.Clone(node.Cluster().Unreached), func(name string) bool {
 		return slices.ContainsFunc(dark, func(d darkPath) bool { return d.name == name })
 	})

@@ -77,10 +77,13 @@ type paths struct {
 	// asked is when a replica last began to wait for the paths. worked is when the newest answered probe was sent.
 	asked, worked time.Time
 	missed        func(node string) // see Config
+	// outcome gets a node's number and its count of overdue probes, whenever a probe is answered in time or is overdue.
+	outcome func(number, overdue int)
 }
 
 type pathPeer struct {
 	name       string
+	number     int
 	to         netip.Addr // its RouterAddr
 	addr       netip.Addr // on the underlay
 	first      time.Time  // when it was first asked
@@ -89,6 +92,7 @@ type pathPeer struct {
 	awaiting   bool
 	late       bool // while awaiting, an answer came to an earlier probe
 	misses     int  // in a row
+	overdue    int  // probes in a row without an answer in time: misses, and those of a slow path
 	limit      int  // of these, for the path to be dead
 	rest       time.Duration
 	good       int // answers in a row
@@ -100,7 +104,7 @@ type pathPeer struct {
 	unmeasured bool      // it was not asked yet
 }
 
-func newPaths() *paths { return &paths{peers: map[string]*pathPeer{}} }
+func newPaths() *paths { return &paths{peers: map[string]*pathPeer{}, outcome: func(int, int) {}} }
 
 // follow sets whom to probe, from a View: nodes that live, answer probes, and have
 // an endpoint on a network that is here. Where a published port leads, that is so on
@@ -147,7 +151,7 @@ func (p *paths) follow(v *spec.View) {
 		seen[x.ID] = true
 		to := spec.RouterAddr(x.Number)
 		if o := p.peers[x.ID]; o == nil || o.to != to || o.addr != x.Addr {
-			p.peers[x.ID] = &pathPeer{to: to, addr: x.Addr, need: pathGood, unmeasured: true}
+			p.peers[x.ID] = &pathPeer{number: x.Number, to: to, addr: x.Addr, need: pathGood, unmeasured: true}
 		}
 		o := p.peers[x.ID]
 		if o.name, o.limit, o.rest = x.Name, pathMisses, pathRest; distance.Meshed(own.Addr, x.Addr) {
@@ -235,6 +239,8 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 		}
 		if x.awaiting && now.Sub(x.sent) >= pathWait {
 			x.awaiting = false
+			x.overdue++
+			p.outcome(x.number, x.overdue)
 			if x.late {
 				// The way is slow, and not dead.
 				x.late = false
@@ -265,7 +271,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			due = pathAgain
 		case x.dark && !x.sure.IsZero():
 			due = dead
-		case x.misses > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
+		case x.misses > 0, x.overdue > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
 			due = 0
 		case p.rests(id, x):
 			due = max(x.rest, 4*well) - pathTick
@@ -319,6 +325,10 @@ func (p *paths) answer(from netip.Addr, seq uint16, now time.Time) (changed bool
 			continue
 		}
 		x.heard, x.answered = seq, true
+		if seq == x.seq && x.awaiting {
+			x.overdue = 0
+			p.outcome(x.number, 0)
+		}
 		if seq == x.seq {
 			x.awaiting = false
 			if x.sent.After(p.worked) {
@@ -346,6 +356,7 @@ type darkPath struct {
 	sure     time.Time // see pathPeer
 	first    time.Time // see pathPeer
 	answered bool
+	number   int
 }
 
 // unsure reports whether the loss may still be a short one, as between overloaded machines.
@@ -357,7 +368,7 @@ func (p *paths) dark() (out []darkPath, probed int) {
 	defer p.mu.Unlock()
 	for id, x := range p.peers {
 		if x.dark {
-			out = append(out, darkPath{id, x.name, x.addr, x.since, x.sure, x.first, x.answered})
+			out = append(out, darkPath{id, x.name, x.addr, x.since, x.sure, x.first, x.answered, x.number})
 		}
 	}
 	slices.SortFunc(out, func(a, b darkPath) int { return strings.Compare(a.id, b.id) })

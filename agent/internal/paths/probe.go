@@ -26,6 +26,10 @@ func (w *Watcher) Probe(ctx context.Context, node string, encrypted bool) *findi
 	if !p.Routed() { // so no probe would get there
 		return findings.NoGossip(self, other, p.GossipPort)
 	}
+	if w.overloads.has(p.Number) {
+		f := overloadFinding(p.Name)
+		return &findings.Finding{Kind: findings.Loss, Message: f.Message, Hint: f.Hint}
+	}
 	// Echoes pass WireGuard only if all networks do. Otherwise they say nothing about its ports.
 	beside := encrypted && !w.encrypted()
 	if beside && slices.ContainsFunc(w.Unheard(), func(a netip.Addr) bool {

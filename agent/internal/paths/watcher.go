@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/internal/node/identity"
 	"github.com/shoalnet/shoal/internal/node/wake"
 	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/plane/throttle"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -40,6 +41,7 @@ type Config struct {
 	// The functions below may be nil. See agent.Config.
 	OpenProber      func(netns string) (Prober, error)
 	Taps            Taps // nil: all networks count as busy
+	Throttle        throttle.Kernel
 	UnderlayMTU     func() int
 	UnderlayDevices func() []string
 	Unheard         func() []netip.Addr
@@ -59,6 +61,8 @@ type Watcher struct {
 	broken  broken
 	tunnels tunnels
 	cards   cards
+
+	overloads overloads
 }
 
 // New returns a Watcher. It probes nobody before Run and Follow.
@@ -71,6 +75,8 @@ func New(cfg Config) *Watcher {
 			w.paths.watch(nodes)
 			wake.Up(w.stir)
 		}}
+	w.overloads = overloads{news: make(chan struct{}, 1), outcomes: map[int]int{}}
+	w.paths.outcome = w.overloads.note
 	w.cards = cards{probing: make(chan struct{}, 1), tried: map[string]cardTry{}, spoiled: w.loadSpoiled()}
 	return w
 }
@@ -125,7 +131,7 @@ func (w *Watcher) awaitCertainty(ctx context.Context) {
 func (w *Watcher) Report(req *shoalv1.ReportRequest) {
 	v := w.cfg.View()
 	req.Broken = append(req.Broken, w.broken.update(v, w.cfg.Failed(), w.tunnels.fail(v, tunnelPatience), time.Now())...)
-	dark, _ := w.paths.dark()
+	dark, _ := w.blocked()
 	dark = slices.DeleteFunc(dark, func(d darkPath) bool { return d.unsure() || w.shakesHands(d) })
 	if len(dark) > 0 {
 		req.Broken = append(req.Broken, noVXLAN(w.cfg.Failed())...)
@@ -150,6 +156,9 @@ func (w *Watcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.watchCards(ctx) })
+	if w.cfg.Throttle != nil {
+		wg.Go(func() { w.limitTasks(ctx) })
+	}
 	if w.cfg.Taps != nil {
 		wg.Go(func() {
 			if err := w.traffic.run(ctx); ctx.Err() == nil {

@@ -48,6 +48,7 @@ const (
 	TunnelsSilent   = "tunnels-silent"   // Nodes that don't answer by WireGuard
 	NoWay           = "no-way"           // Nodes that the mesh has no way to
 	ShortPaths      = "short-paths"      // Node, Nodes, Size, MTU
+	Overloaded      = "overloaded"       // Nodes to which tasks send too much; none: this node gets too much
 	TCPStalls       = "tcp-stalls"       // Node, Nodes: TCP fails between them, while echoes pass
 	BadOffload      = "bad-offload"      // Node: its card spoils offloaded packets
 	PortBlocked     = "port-blocked"     // Port

@@ -16,6 +16,9 @@ type Report struct {
 	Addrs  []netip.Addr `json:"addrs,omitempty"`  // of the machine that are worth announcing, the default route's first
 	Fault  string       `json:"fault,omitempty"`  // what it can't set up in the kernel
 
+	// Overloaded is set if the process has lately dropped packets, because more came than it could handle.
+	Overloaded bool `json:"overloaded,omitempty"`
+
 	Diversions []Diversion `json:"diversions,omitempty"`
 }
 

@@ -277,6 +277,9 @@ const MarkFloating uint32 = 0x30000000
 // MarkToVIP is a bit in the mark of a published port's packets while the host routes them.
 const MarkToVIP uint32 = 0x2000000
 
+// QdiscThrottle is the major number of the qdisc that limits tasks on an overloaded path.
+const QdiscThrottle = 0x5368
+
 // Value is a name or number that is no hook.
 type Value struct {
 	Kind  string
@@ -295,6 +298,7 @@ var Values = []Value{
 	{"filter", Network, FastPath + "-*", "eBPF programs on vx, out and shp*: established connections pass by the hooks (clsact, priority 1)"},
 	{"filter", Host, FastPath + "-*", "eBPF program on sho*: passes VXLAN of the host bypass to the underlay's device, and folded packets to WireGuard's"},
 	{"filter", Host, FastPath + "-*", "eBPF programs on " + DevWireGuard + "* and " + DevMesh + ": pass folded packets to their networks, and learn where the kernel sends VXLAN (clsact, priority 1)"},
+	{"qdisc", Host, fmt.Sprintf("%x:", QdiscThrottle), "htb on " + DevWireGuard + "* and " + DevMesh + ": limits tasks while a path is overloaded"},
 	{"cgroup link", Host, "shoal_connect4, shoal_connect6, shoal_peer4, shoal_peer6", "eBPF programs at the root of control groups v2: balance virtual IPs in tasks' sockets, while the agent runs"},
 	{"eBPF map", Host, SocketMaps + "*", "the replicas of these virtual IPs, and the sockets that were balanced"},
 	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},

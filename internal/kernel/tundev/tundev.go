@@ -5,9 +5,12 @@ import (
 	"cmp"
 	"fmt"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/tun"
+
+	"github.com/shoalnet/shoal/internal/kernel/shed"
 )
 
 const (
@@ -21,10 +24,11 @@ const (
 type Batches struct {
 	tun.Device
 	joinsUDP bool
+	exit     *shed.Exit
 }
 
 // New returns the Batches of a device.
-func New(d tun.Device) Batches { return Batches{d, takesJoinedVXLAN()} }
+func New(d tun.Device) Batches { return Batches{d, takesJoinedVXLAN(), new(shed.Exit)} }
 
 // takesJoinedVXLAN reports whether the kernel splits joined datagrams before VXLAN's socket.
 var takesJoinedVXLAN = sync.OnceValue(func() bool {
@@ -49,6 +53,7 @@ func (b Batches) Read(bufs [][]byte, sizes []int, offset int) (int, error) {
 		more, err = b.Device.Read(bufs[n:], sizes[n:], offset)
 		n += more
 	}
+	shed.Stamp(bufs[:max(n, 0)], time.Now())
 	return n, err
 }
 
@@ -67,6 +72,7 @@ func (b Batches) waiting() (yes bool) {
 
 // Write lets the library join packets of one flow. It joins datagrams only if the kernel can take that.
 func (b Batches) Write(bufs [][]byte, offset int) (total int, first error) {
+	bufs = b.exit.Thin(bufs, time.Now())
 	if b.joinsUDP {
 		return b.Device.Write(bufs, offset)
 	}

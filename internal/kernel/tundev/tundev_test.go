@@ -6,6 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/tun"
+
+	"github.com/shoalnet/shoal/internal/kernel/shed"
 )
 
 // writes notes the size of each batch.
@@ -32,7 +34,7 @@ func TestOlderKernelsGetNoJoinedDatagrams(t *testing.T) {
 		"6.8.0-45-generic": {3, 1, 1, 1, 1, 2}, "5.15.0": {3, 1, 1, 1, 1, 2}, "odd": {3, 1, 1, 1, 1, 2}, "6.12.1+deb12-amd64": {9}, "7.0.0": {9},
 	} {
 		var device writes
-		n, err := Batches{&device, splitsForTunnels(release)}.Write(all, offset)
+		n, err := Batches{&device, splitsForTunnels(release), new(shed.Exit)}.Write(all, offset)
 		if n != len(all) || err != nil || !slices.Equal(device.sizes, want) {
 			t.Errorf("Linux %s: %d packets in batches of %v, with error %v; want batches of %v", release, n, device.sizes, err, want)
 		}

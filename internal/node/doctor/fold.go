@@ -27,7 +27,8 @@ func (f found) explains(effect found) bool {
 	sameNodes := len(effect.nodes) > 0 &&
 		!slices.ContainsFunc(effect.nodes, func(n string) bool { return !slices.Contains(f.nodes, n) })
 	if is(cause.ConnectionsFail) && sameNodes {
-		return slices.Contains([]string{cause.PathBlocked, cause.TunnelsSilent, cause.NoWay, cause.NodesSilent, cause.TCPStalls, cause.ShortPaths}, f.why.Code)
+		return slices.Contains([]string{cause.PathBlocked, cause.TunnelsSilent, cause.NoWay, cause.NodesSilent, cause.TCPStalls, cause.ShortPaths,
+			cause.Overloaded}, f.why.Code)
 	}
 	switch f.why.Code {
 	case cause.AddressLost:
@@ -43,6 +44,9 @@ func (f found) explains(effect found) bool {
 	case cause.NoWay:
 		return sameNodes && is(cause.NodesSilent, cause.GossipBlocked, cause.ManagersBlocked, cause.ManagersDown, cause.PathBlocked) ||
 			is(cause.Alone)
+	case cause.Overloaded:
+		lost := is(cause.GossipBlocked, cause.ManagersBlocked, cause.PathBlocked, cause.TunnelsSilent, cause.ShortPaths, cause.TCPStalls)
+		return lost && (sameNodes || len(f.nodes) == 0)
 	case cause.NoQuorum:
 		return sameNodes && is(cause.AgentsStopped, cause.NodesSilent)
 	case cause.AgentsStopped, cause.NodesSilent:

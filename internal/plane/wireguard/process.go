@@ -124,7 +124,7 @@ func (p *process) start(req request, fd int) error {
 		return err
 	}
 	// Anybody can cause errors with packets, so they aren't logged.
-	dev := device.NewDevice(t, conn.NewDefaultBind(), device.NewLogger(device.LogLevelSilent, ""))
+	dev := device.NewDevice(t, &sheddingBind{Bind: conn.NewDefaultBind()}, device.NewLogger(device.LogLevelSilent, ""))
 	err = nl.Do(req.Netns, func() error {
 		return whileTaken(unix.EADDRINUSE, func() error { // a failure makes the device forget its port
 			if err := dev.IpcSet(req.Set); err != nil {

@@ -180,6 +180,10 @@ func (n *Node) Check(_ context.Context, node *doctor.Node, r *doctor.Report) {
 		r.Add("mesh", n.entryFindings()...)
 		r.Add("mesh", diversionFindings(report.Diversions)...)
 	}
+	if report.Overloaded {
+		r.Add("mesh", doctor.Warn("the process shoal-mesh is overloaded: it gets more packets than it can handle, and drops those of the busiest flows",
+			"give this machine more CPU time, or find the task that sends them with 'shoal stats'").Because(cause.Overloaded))
+	}
 	n.mu.Lock()
 	searching := slices.ContainsFunc(n.report.Ways, func(w mesh.Way) bool { return w.Kind == mesh.None && w.Why == mesh.Searching })
 	n.mu.Unlock()

@@ -144,6 +144,7 @@ func (c *carrier) report() mesh.Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := mesh.Report{Status: c.engine.Status(), Kernel: c.tunnel.port() != 0, MTU: c.engine.MTU(), Addrs: c.addrs, Diversions: c.diversions}
+	r.Overloaded = slices.ContainsFunc(c.sockets[:], func(s *udp.Socket) bool { return s != nil && s.Overloaded() })
 	r.Ways = r.Ways[:min(len(r.Ways), chunk)]
 	if err := errors.Join(c.fault, c.stale); err != nil {
 		r.Fault = err.Error()

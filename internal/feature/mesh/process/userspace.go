@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/mesh"
 	"github.com/shoalnet/shoal/internal/feature/mesh/udp"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/shed"
 	"github.com/shoalnet/shoal/internal/kernel/tundev"
 )
 
@@ -159,6 +160,7 @@ type bind struct {
 	u      *userspace
 	opened bool
 	closed chan struct{}
+	exit   shed.Exit
 }
 
 func (b *bind) Open(uint16) ([]conn.ReceiveFunc, uint16, error) {
@@ -191,6 +193,7 @@ func (b *bind) receiver(s *udp.Socket) conn.ReceiveFunc {
 	return func(bufs [][]byte, sizes []int, from []conn.Endpoint) (n int, _ error) {
 		defer func() {
 			out.flush()
+			shed.Stamp(bufs[:n], time.Now())
 			b.u.packets.Add(int64(n))
 		}()
 		for n < len(bufs) {
@@ -218,6 +221,7 @@ func (b *bind) receiveLinks(bufs [][]byte, sizes []int, from []conn.Endpoint) (n
 			return 0, net.ErrClosed
 		}
 	}
+	shed.Stamp(bufs[:n], time.Now())
 	b.u.packets.Add(int64(n))
 	return n, nil
 }
@@ -226,7 +230,7 @@ func (b *bind) Send(packets [][]byte, to conn.Endpoint) error {
 	number, _ := to.(endpoint)
 	b.u.packets.Add(int64(len(packets)))
 	out := b.u.batches.Get().(*batch)
-	b.u.c.engine.Send(out, int(number), packets...)
+	b.u.c.engine.Send(out, int(number), b.exit.Thin(packets, time.Now())...)
 	out.flush()
 	b.u.batches.Put(out)
 	return nil

@@ -3,9 +3,12 @@ package udp
 import (
 	"encoding/binary"
 	"net/netip"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/kernel/shed"
 )
 
 const (
@@ -69,7 +72,25 @@ func (in *inbox) fill(fd uintptr) unix.Errno {
 }
 
 // Next returns the next packet, which is valid until the next call. Without wait it returns nil if none has arrived.
+// It skips the packets of floods while the caller is far behind.
 func (s *Socket) Next(wait bool) ([]byte, Flow, error) {
+	for {
+		packet, flow, err := s.next(wait)
+		if packet == nil || s.shed.Admit(shed.Flow{From: flow.Remote, To: flow.Local, Size: len(packet)}) {
+			return packet, flow, err
+		}
+	}
+}
+
+// Overloaded reports whether Next has lately skipped packets. It may be called from any goroutine.
+func (s *Socket) Overloaded() bool { return s.shed.Overloaded(time.Now()) }
+
+func (s *Socket) waiting() (bytes int) {
+	_ = s.raw.Control(func(fd uintptr) { bytes = shed.Waiting(fd) }) // fails if the socket is closed
+	return bytes
+}
+
+func (s *Socket) next(wait bool) ([]byte, Flow, error) {
 	for len(s.rest) == 0 {
 		if s.in.next < s.in.count {
 			s.take()
@@ -79,6 +100,7 @@ func (s *Socket) Next(wait bool) ([]byte, Flow, error) {
 		if err != nil || !wait && s.in.next == s.in.count {
 			return nil, Flow{}, err
 		}
+		s.shed.Look(time.Now())
 	}
 	packet := s.rest[:min(s.size, len(s.rest))]
 	s.rest = s.rest[len(packet):]

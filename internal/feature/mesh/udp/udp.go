@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/kernel/shed"
 )
 
 const (
@@ -40,6 +42,7 @@ type Socket struct {
 	raw   syscall.RawConn
 	v6    bool
 	noGSO atomic.Bool
+	shed  *shed.Shedder
 
 	in   inbox
 	rest []byte // of the current message's packets
@@ -60,6 +63,7 @@ func Listen(port uint16, v6, gro bool) (*Socket, error) {
 		return nil, err
 	}
 	s := &Socket{conn: conn, v6: v6, in: newInbox(gro)}
+	s.shed = shed.New(s.waiting)
 	var failed error
 	if s.raw, err = conn.SyscallConn(); err == nil {
 		err = s.raw.Control(func(fd uintptr) {

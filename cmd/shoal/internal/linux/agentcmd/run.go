@@ -40,6 +40,7 @@ import (
 	lanhost "github.com/shoalnet/shoal/internal/plane/lan/host"
 	multicastnft "github.com/shoalnet/shoal/internal/plane/multicast/nft"
 	policynft "github.com/shoalnet/shoal/internal/plane/policy/nft"
+	throttlehost "github.com/shoalnet/shoal/internal/plane/throttle/host"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/runtime/attached"
 	"github.com/shoalnet/shoal/internal/runtime/cgroup"
@@ -85,6 +86,7 @@ func runAgent(ctx context.Context, cfg agent.Config, runDir, dataPath, fastPath,
 	ipsec := &esphost.Kernel{Instance: cfg.Instance}
 	cfg.ESP = ipsec
 	cfg.Taps = &vxlan.Taps{}
+	cfg.Throttle = throttlehost.Kernel{Instance: cfg.Instance}
 	cfg.OpenProber = func(netns string) (agent.Prober, error) { return vxlan.OpenProber(netns) }
 	if err := ingressnft.Probe(); err != nil {
 		return err
