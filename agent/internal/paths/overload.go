@@ -116,10 +116,14 @@ func (w *Watcher) overloaded() (names []string) {
 	return names
 }
 
-// blocked is paths.dark without the paths that are overloaded.
+// blocked is paths.dark without the paths that are overloaded. The bottleneck may be this node's own, so during an
+// overload its other paths get time to recover, too.
 func (w *Watcher) blocked() (dark []darkPath, probed int) {
 	dark, probed = w.paths.dark()
-	return slices.DeleteFunc(dark, func(d darkPath) bool { return w.overloads.has(d.number) }), probed
+	overloaded := len(w.overloaded()) > 0
+	return slices.DeleteFunc(dark, func(d darkPath) bool {
+		return w.overloads.has(d.number) || overloaded && time.Since(d.since) < tunnelPatience
+	}), probed
 }
 
 // overloadFinding is the warning about the overloaded paths to some nodes.
