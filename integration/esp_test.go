@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -39,8 +40,10 @@ func TestESPUnderFaults(t *testing.T) {
 	w.streams(routeFar)
 }
 
-// TestESPOverIPv6 has a cluster that was encrypted later, so that VXLAN is of IPv6, too.
+// TestESPOverIPv6 has a cluster that was encrypted later, so that VXLAN is of IPv6, too. Its kernel has a module that
+// repeats nonces for large packets.
 func TestESPOverIPv6(t *testing.T) {
+	_ = exec.CommandContext(t.Context(), "modprobe", "esp6_offload").Run() // only a guest has it
 	w := newESPLab(t, "esp6", lab.Options{Nodes: 2, Managers: 1, IP: lab.IPv6, Unencrypted: true})
 	w.uses("esp", "")
 	w.streams(routeFar, routeIPv6)

@@ -92,7 +92,7 @@ func (w espLab) refusesPlainPackets(box *inbox) {
 // sendVXLAN sends a datagram from the client's address to the replica, in VXLAN with any source.
 func (w espLab) sendVXLAN(netns string, from, to netip.Addr, text string) {
 	w.Helper()
-	client := netip.MustParsePrefix(w.task("client").Attachments[0].Addrs[0]).Addr()
+	client := netip.MustParseAddr(w.task("client").Attachments[0].Addrs[0])
 	packet := binary.BigEndian.AppendUint32([]byte{8, 0, 0, 0}, (spec.EncryptedVNI|w.network("app").VNI)<<8)
 	packet = slices.Concat(packet, spec.VTEPMAC(2), spec.VTEPMAC(1), []byte{8, 0})
 	packet = append(packet, udpPacket(netip.AddrPortFrom(client, 999), w.routes[routeFar].to, []byte(text))...)

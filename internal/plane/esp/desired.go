@@ -46,7 +46,7 @@ func (w Want) routes(node int) (all []Route) {
 
 // Ready reports whether the kernel has all that a session needs, apart from routes.
 func (w Want) Ready(s Session, h Have) bool {
-	return h.Device == Device{MTU: w.MTU} && h.Keyed(s) &&
+	return h.Device == w.Device && h.Keyed(s) &&
 		!slices.ContainsFunc(w.policies(s), func(p Policy) bool { return !p.servedBy(h) })
 }
 
@@ -90,7 +90,7 @@ func (w Want) unwanted(h Have) (objects []any) {
 			objects = append(objects, p)
 		}
 	}
-	if w.MTU == 0 && h.Device.MTU != 0 {
+	if w.Device.MTU == 0 && h.Device.MTU != 0 {
 		objects = append(objects, Device{})
 	}
 	return objects

@@ -77,8 +77,8 @@ func Diff(w Want, h Have, now time.Time) (ops []Op) {
 			ops = append(ops, Op{Remove: true, Target: r})
 		}
 	}
-	if w.MTU != 0 && h.Device != (Device{MTU: w.MTU}) {
-		ops = append(ops, Op{Target: Device{MTU: w.MTU}})
+	if w.Device.MTU != 0 && h.Device != w.Device {
+		ops = append(ops, Op{Target: w.Device})
 	}
 	for _, pair := range w.Pairs {
 		for _, p := range w.policies(pair.Session) {

@@ -59,8 +59,11 @@ type Route struct{ Dst, Src netip.Addr }
 
 // Device is the xfrm device.
 type Device struct {
-	MTU   int  // 0: there is none
-	Unfit bool // observed only: it is down, or has other settings
+	MTU int // 0: there is none
+	// Splits is set if large packets are split before ESP. An underlay of IPv6 needs that: esp6_offload gives the last
+	// piece of such a packet the nonce of the next small one.
+	Splits bool
+	Unfit  bool // observed only: it is down, or has other settings
 }
 
 // Pair is another node with which this one has keys.
@@ -75,8 +78,8 @@ func (s Session) Node() int { return s.Out[0].Node }
 // Want is the desired state.
 type Want struct {
 	Self    int
-	MTU     int          // of WireGuard's devices; 0: the node needs no ESP
-	Sources []netip.Addr // this node's addresses on these devices
+	Device  Device       // with the MTU of WireGuard's devices; zero: the node needs no ESP
+	Sources []netip.Addr // this node's addresses on these
 	Pairs   []Pair
 	// Members has the address of each node by its number. nil: they aren't known yet.
 	Members map[int]netip.Addr

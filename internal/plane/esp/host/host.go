@@ -72,6 +72,7 @@ func (k *Kernel) Read() (h esp.Have, err error) {
 func readDevice(h *esp.Have, l netlink.Link) error {
 	a := l.Attrs()
 	h.Index, h.Device = a.Index, esp.Device{MTU: a.MTU, Unfit: a.Flags&net.FlagUp == 0 || a.Alias == ""}
+	h.Device.Splits = nl.NoOffload(l) && nl.CheckNoOffload(l) == nil
 	for _, s := range settings {
 		value, _ := nl.Sysctl(s[0]) // what can't be read is set, and that says why
 		h.Device.Unfit = h.Device.Unfit || value != s[1]
@@ -146,7 +147,7 @@ func (k *Kernel) putDevice(l netlink.Link, d esp.Device) error {
 			return err
 		}
 	}
-	err := errors.Join(netlink.LinkSetAlias(l, k.alias()), netlink.LinkSetMTU(l, d.MTU))
+	err := errors.Join(netlink.LinkSetAlias(l, k.alias()), netlink.LinkSetMTU(l, d.MTU), nl.SetNoOffload(l, d.Splits))
 	for _, s := range settings {
 		err = errors.Join(err, nl.SetSysctl(s[0], s[1]))
 	}

@@ -35,7 +35,7 @@ func newMachine(t *testing.T, own, other string) *machine {
 	m.must(nl.Create(m.netns))
 	t.Cleanup(func() { m.must(nl.Remove(m.netns)) })
 	m.target = &esp.Target{Kernel: m.kernel}
-	m.want = esp.Want{Self: 1, MTU: 1420, Members: map[int]netip.Addr{1: here, 2: there}}
+	m.want = esp.Want{Self: 1, Device: esp.Device{MTU: 1420, Splits: here.Is6()}, Members: map[int]netip.Addr{1: here, 2: there}}
 	m.sh("ip link set lo up; ip link add shw1 type veth; ip link set shw1 up")
 	for _, inside := range []netip.Prefix{spec.EncryptedAddr(1, 1), spec.EncryptedAddr6(1, 1)} {
 		if inside.Addr().Is4() || here.Is6() {
@@ -128,6 +128,11 @@ func TestKernelConverges(t *testing.T) {
 				m.Errorf("after %s, the kernel has %+v", damage, h)
 			}
 			m.sendsBy("shwx")
+		}
+		m.sh("ethtool -K shwx tx on")
+		m.converge()
+		if features := m.sh("ethtool -k shwx"); strings.Contains(features, "tx-tcp6-segmentation: on") == m.want.Device.Splits {
+			m.Errorf("the device should be %+v, and has %s", m.want.Device, features)
 		}
 		m.sh("ip xfrm state deleteall spi 0x201")
 		m.converge()

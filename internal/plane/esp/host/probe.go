@@ -47,14 +47,13 @@ func (k *Kernel) Probe(underlay netip.Addr) error {
 }
 
 // loadModules loads what the kernel doesn't load by itself, unless the admin has put it on the blacklist. With the
-// offload, a large TCP packet stays whole until the card.
+// offload, a large TCP packet stays whole until the card. See esp.Device for IPv6.
 func loadModules(underlay netip.Addr) {
-	offload := "esp4_offload"
-	if underlay.Is6() {
-		offload = "esp6_offload"
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	args := append([]string{"--all", "--quiet", "--use-blacklist", offload}, aesModules[runtime.GOARCH]...)
+	args := append([]string{"--all", "--quiet", "--use-blacklist"}, aesModules[runtime.GOARCH]...)
+	if underlay.Is4() {
+		args = append(args, "esp4_offload")
+	}
 	_ = exec.CommandContext(ctx, "modprobe", args...).Run() //nolint:gosec // ESP works without them, and the names are constants
 }

@@ -125,5 +125,5 @@ func (p *Part) needsKeys(x *pair, now time.Time) bool {
 
 // settled reports whether the node can use ESP, and its device is ready. p.mu is held.
 func (p *Part) settled(now time.Time) bool {
-	return p.place.unable == nil && p.have.Device == esp.Device{MTU: p.place.MTU} && now.Sub(p.device) >= settling
+	return p.place.unable == nil && p.have.Device == p.place.Device && now.Sub(p.device) >= settling
 }

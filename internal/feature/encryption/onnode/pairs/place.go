@@ -66,7 +66,7 @@ func (p *Part) look(ctx context.Context, now time.Time) {
 	}
 	here := placeIn(p.cfg.View(), p.cfg.Overlay(), unheard)
 	switch {
-	case here.MTU == 0:
+	case here.Device.MTU == 0:
 		here.unable = errIdle
 	case p.cfg.WireGuard:
 		here.unable = errForced
@@ -76,7 +76,7 @@ func (p *Part) look(ctx context.Context, now time.Time) {
 	if here.unable == nil {
 		p.sweep(ctx)
 	} else {
-		here.MTU = 0
+		here.Device = esp.Device{}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,7 +136,7 @@ func placeIn(v *spec.View, seen *overlay.State, unheard []netip.Addr) (here plac
 		if d, ok := seen.Get(overlay.WireGuard{Dev: overlay.WireGuardDev(generation)}.Key()).(overlay.WireGuard); ok {
 			here.Sources = append(here.Sources, d.Addr.Addr(), d.Addr6.Addr())
 			if d.Generation == use {
-				here.MTU, here.inside = d.MTU, d.Addr.Addr()
+				here.Device, here.inside = esp.Device{MTU: d.MTU, Splits: here.addr.Is6()}, d.Addr.Addr()
 			}
 		}
 	}
@@ -148,7 +148,7 @@ func placeIn(v *spec.View, seen *overlay.State, unheard []netip.Addr) (here plac
 			continue
 		}
 		theirs := cmp.Or(peer.MTU, self.MTU) - spec.WireGuardOverhead(peer.Addr)
-		here.others[peer.ID] = other{Peer: peer, talks: tunnel.Alive && peer.Answers, mtu: min(here.MTU, max(theirs, spec.MinMTU))}
+		here.others[peer.ID] = other{Peer: peer, talks: tunnel.Alive && peer.Answers, mtu: min(here.Device.MTU, max(theirs, spec.MinMTU))}
 	}
 	return here
 }
