@@ -60,12 +60,12 @@ func (b *bench) guestApps() (err error) {
 	if err != nil {
 		return err
 	}
-	// Both systems get all modules that either loads. Without udev, nothing loads the code for AES-NI, and IPsec would have
-	// a fifth of its speed.
-	if err := shell("modprobe -a aesni_intel esp4_offload br_netfilter"); err != nil {
+	// Without udev, nothing loads the code for AES-NI, and IPsec would have a fifth of its speed. Swarm comes first,
+	// because only Shoal loads esp4_offload.
+	if err := shell("modprobe -a aesni_intel br_netfilter"); err != nil {
 		return fmt.Errorf("-vm-apps needs a guest of 'scripts/vm/run --steady': %w", err)
 	}
-	for _, system := range []func() error{g.byDefault, g.forced, g.meshed, g.swarmed} {
+	for _, system := range []func() error{g.swarmed, g.byDefault, g.forced, g.meshed} {
 		if err := system(); err != nil {
 			return err
 		}
