@@ -58,7 +58,7 @@ func writePage(path, dir string) error {
 // render fills a template with the figures of runs.
 func render(text string, runs results) (string, error) {
 	t, err := template.New("page.md").Funcs(template.FuncMap{
-		"paragraph": runs.paragraph, "table": runs.table, "conditions": runs.conditions,
+		"paragraph": runs.paragraph, "table": runs.table, "kernels": runs.kernels, "conditions": runs.conditions,
 		"rows": pickRows, "columns": pickColumns, "title": withTitle, "beside": beside,
 	}).Parse(text)
 	if err != nil {
@@ -83,6 +83,29 @@ func (r results) paragraph(run, prefix string) (string, error) {
 func (r results) table(run, prefix string) (excerpt, error) {
 	text, err := r.paragraph(run, "| "+prefix)
 	return parseTable(text), err
+}
+
+// kernels returns one column of the tables that a run has for each kernel, side by side. Their first headings are like
+// "Linux 6.1, TITLE".
+func (r results) kernels(run, title, column string) (joined excerpt, _ error) {
+	for text := range strings.SplitSeq(r[run], "\n\n") {
+		kernel, rest, _ := strings.Cut(strings.TrimPrefix(text, "| "), ", ")
+		if !strings.HasPrefix(rest, title+" |") {
+			continue
+		}
+		table, err := pickColumns(column+" = "+kernel, parseTable(strings.TrimSpace(text)))
+		if err != nil {
+			return nil, err
+		}
+		if joined != nil {
+			table = beside(table, joined)
+		}
+		joined = table
+	}
+	if joined == nil {
+		return nil, fmt.Errorf("results/%s.md lacks the tables %q: run 'make bench RUNS=%[1]s', or correct page.md", run, title)
+	}
+	return joined, nil
 }
 
 // conditions lists each date, commit and machine once, with the runs that had them.

@@ -43,7 +43,9 @@ func TestRender(t *testing.T) {
 		"one": "`make bench RUNS=one`, Monday\n\n" +
 			"| streams | Gbit/s | ratio | µs | ratio |\n|---|---|---|---|---|\n" +
 			"| `tar \\| tar` | 4 |  | 10 |  |\n| mesh 1.0 | 2 | 0.50 (0.40 to 0.60) | 30 | 3.00 |\n\nIt takes 1 ms.\n",
-		"two":   "`make bench RUNS=two`, Monday\n\n| memory | MB |\n|---|---|\n| mesh 1.0 | 7 |\n",
+		"two": "`make bench RUNS=two`, Monday\n\n| memory | MB |\n|---|---|\n| mesh 1.0 | 7 |\n",
+		"vm": "`make bench RUNS=vm`, Friday\n\n| Linux 6.1, speed | a | b |\n|---|---|---|\n| Redis | 1 | 2 |\n\n" +
+			"| Linux 6.1, delay | b |\n|---|---|\n| Redis | 9 |\n\n| Linux 6.12, speed | a | b |\n|---|---|---|\n| Redis | 3 | 4 |\n",
 		"three": "`make bench RUNS=three ROUNDS=5`, Friday\n",
 	}
 	for _, c := range []struct{ name, text, want, err string }{
@@ -54,8 +56,11 @@ func TestRender(t *testing.T) {
 			want: "| streams | µs |\n|---|---|\n| `tar \\| tar` | 10 |"},
 		{name: "two tables", text: `{{table "one" "streams" | columns "µs" | beside (table "two" "memory")}}`,
 			want: "| streams | µs | MB |\n|---|---|---|\n| `tar \\| tar` | 10 |  |\n| mesh 1.0 | 30 | 7 |"},
+		{name: "two kernels", text: `{{kernels "vm" "speed" "b" | title "load"}}`,
+			want: "| load | Linux 6.1 | Linux 6.12 |\n|---|---|---|\n| Redis | 2 | 4 |"},
+		{name: "no kernel", text: `{{kernels "vm" "size" "b"}}`, err: "RUNS=vm"},
 		{name: "a paragraph", text: `{{paragraph "one" "It"}}`, want: "It takes 1 ms."},
-		{name: "conditions", text: `{{conditions}}`, want: "- `one`, `two`: Monday\n- `three ROUNDS=5`: Friday"},
+		{name: "conditions", text: `{{conditions}}`, want: "- `one`, `two`: Monday\n- `three ROUNDS=5`, `vm`: Friday"},
 		{name: "no run", text: `{{table "four" "streams"}}`, err: "RUNS=four"},
 		{name: "no table", text: `{{table "two" "streams"}}`, err: "RUNS=two"},
 		{name: "no row", text: `{{table "two" "memory" | rows "Traefik"}}`, err: "Traefik"},

@@ -17,7 +17,7 @@ type comparison struct {
 	less         bool // is better
 }
 
-var comparisons = slices.Concat(appComparisons(), streamComparisons(), overlayRows(), []comparison{
+var comparisons = slices.Concat(defaultComparisons(), appComparisons(), streamComparisons(), overlayRows(), []comparison{
 	{"start of a container", "docker run", "containers", "a container", "s", "shoal run -d", "docker run -d", true},
 	{"DNS answers of a core", "CoreDNS, hosts", "names", "query", "answers per second of one core",
 		"the virtual IP, Shoal", "the virtual IP, CoreDNS, hosts", false},
@@ -29,12 +29,29 @@ var comparisons = slices.Concat(appComparisons(), streamComparisons(), overlayRo
 	{"move of a volume", "tar", "volumes", "2 GB", "s", "`shoal volume move`", "`tar", true},
 }, instructionRows())
 
-// appComparisons are those of applications, without and with encryption.
+// mainLoads are the applications in the picture.
+var mainLoads = []string{rowSmallAnswers, rowLargeAnswers, rowRedis, rowPgbench}
+
+func withoutUnit(row string) string { return row[:strings.LastIndex(row, ",")] }
+
+// defaultComparisons are those of a default cluster, which encrypts, on the oldest kernel.
+func defaultComparisons() (rows []comparison) {
+	const kernel, prefix = "Linux 6.1, ", "the default: "
+	for _, row := range append([]string{oneStream}, mainLoads...) {
+		rows = append(rows, comparison{prefix + withoutUnit(row), wayIPsec, "vm-apps", kernel + titleApps, headOf(wayDefault, wayIPsec), row, "", false})
+	}
+	for _, operation := range []string{opConnection, opKept} {
+		rows = append(rows, comparison{prefix + operation + ", virtual IP", wayOpen, "vm-apps", kernel + titleCounts, operation,
+			countRow(byVIP, wayDefault), countRow(byVIP, wayOpen), true})
+	}
+	return append(rows, comparison{"the mesh: " + withoutUnit(oneStream), wayWireGuard, "vm-apps", kernel + titleStreams, "ratio",
+		headOf(wayMesh, wayWireGuard), "", false})
+}
+
+// appComparisons are those of applications without encryption.
 func appComparisons() (rows []comparison) {
-	for _, row := range []string{rowSmallAnswers, rowLargeAnswers, rowRedis, rowPgbench} {
-		what := row[:strings.LastIndex(row, ",")]
-		rows = append(rows, comparison{what, "Docker's overlay", "apps", titlePlain, headOf(wayShoal, wayDocker), row, "", false},
-			comparison{"encrypted: " + what, wayIPsec, "vm-apps", titleEncrypted, headOf(wayEncrypted, wayIPsec), row, "", false})
+	for _, row := range mainLoads {
+		rows = append(rows, comparison{"unencrypted: " + withoutUnit(row), "Docker's overlay", "apps", titlePlain, headOf(wayShoal, wayDocker), row, "", false})
 	}
 	return rows
 }
