@@ -156,7 +156,9 @@ func (w espLab) besideTheHostsIPsec(box *inbox) {
 			})
 		}
 		each(func(node int) string { return "ip xfrm policy add " + ways[node] + " proto tcp dir out tmpl proto esp" })
-		each(func(node int) string { return "ip xfrm policy add " + ways[1-node] + " proto tcp dir in tmpl proto esp" })
+		each(func(node int) string {
+			return "ip xfrm policy add " + ways[1-node] + " proto tcp dir in tmpl proto esp"
+		})
 		w.ok("node1", "shoal net rotate-keys --timeout %s", slow(time.Minute))
 		w.uses("esp", "")
 	})

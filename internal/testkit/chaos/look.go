@@ -19,7 +19,7 @@ type (
 		Name, Driver           string
 		Encrypting, Decrypting string
 		Encrypted              bool
-		Options                  map[string]string
+		Options                map[string]string
 	}
 	onNet struct {
 		NetworkName string `json:"network_name"`

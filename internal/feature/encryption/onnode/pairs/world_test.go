@@ -242,7 +242,8 @@ func (n *node) passes(to *node, dst netip.Addr, length int) bool {
 	sent.Node = n.number
 	_, accepts := to.have.Policies[esp.Selector{From: netip.PrefixFrom(spec.EncryptedAddr(n.number, 1).Addr(), 32), To: spec.EncryptedPrefix}]
 	carried := length <= n.longest && n.oneWay != n.number
-	return keyed && accepts && carried && to.keys[sent] == key
+	decrypts := keyed && to.keys[sent] == key
+	return carried && decrypts && accepts
 }
 
 // way returns how a task's packet gets to another node: esp, wireguard or lost.
