@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/plane/reconcile"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -68,7 +68,7 @@ func TestProve(t *testing.T) {
 		"gossip's closed": {noGossip: true, fault: "open 7946/tcp, 7946/udp", within: 2 * proofTime},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubbletest.Run(t, func(t *testing.T) {
 				v := &spec.View{Self: "node1", EncryptAll: true, Encryption: spec.Encryption{Keep: 1, Use: 1, Newest: 1}}
 				v.Underlay.VXLANPort = 4789
 				nodes := map[string]*spec.Node{}

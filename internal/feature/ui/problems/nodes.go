@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/shoalnet/shoal/api"
@@ -124,6 +125,23 @@ func downProblems(nodes []*shoalv1.NodeInfo) []Problem {
 	return out
 }
 
+// pathPorts returns the ports to open between the nodes, and all that a path needs. An encrypted one needs both of
+// WireGuard's, and VXLAN's in the nodes' own firewalls.
+func pathPorts(found []Finding) (between string, needed []string) {
+	const vxlan = "4789"
+	i := slices.IndexFunc(found, func(f Finding) bool { return f.why.Code == cause.PathBlocked })
+	if i < 0 {
+		return vxlan, []string{vxlan}
+	}
+	port := cmp.Or(found[i].why.Arg(cause.Port), vxlan)
+	second, err := strconv.Atoi(port)
+	if err != nil || found[i].why.Arg(cause.Encrypted) == "" {
+		return port, []string{port}
+	}
+	first := strconv.Itoa(second - 1)
+	return first + "-" + port, []string{first, port, vxlan}
+}
+
 // pathProblems blames broken VXLAN paths on the nodes that have the most of them. It returns the
 // findings that these problems don't cover.
 func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, rest []Finding) {
@@ -139,10 +157,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, re
 	if len(broken) == 0 {
 		return nil, found
 	}
-	port := "4789"
-	if i := slices.IndexFunc(found, func(f Finding) bool { return f.Name == "paths" }); i >= 0 {
-		port = cmp.Or(found[i].why.Arg(cause.Port), port)
-	}
+	port, needed := pathPorts(found)
 	rules, cutOff := map[string][]Finding{}, map[string]bool{}
 	for _, f := range found {
 		// Nodes that exchange no packets at all take each other for down.
@@ -152,7 +167,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, re
 			for _, name := range append(silent, f.node) {
 				cutOff[name] = true
 			}
-		} else if broken[f.node] != nil && f.blockedPort() == port {
+		} else if broken[f.node] != nil && slices.Contains(needed, f.blockedPort()) {
 			rules[f.node] = append(rules[f.node], f)
 		} else if f.Name != "paths" {
 			rest = append(rest, f)
@@ -182,7 +197,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, re
 		}
 		if r := rules[name]; r != nil {
 			p.Title = "A firewall on " + name + " blocks the overlay network"
-			p.Text += " A rule drops VXLAN, port " + port + "/udp."
+			p.Text += " A rule drops VXLAN, port " + r[0].blockedPort() + "/udp."
 			p.Hint = "on " + name + ", " + cmp.Or(r[0].Hint, p.Hint)
 		}
 		out = append(out, p)

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/plane/esp"
+	"github.com/shoalnet/shoal/internal/testkit/bubbletest"
 )
 
 // inWorld runs a test on nodes that have changed to ESP.
 func inWorld(t *testing.T, size int, test func(w *world)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		w := newWorld(t, size)
 		w.startAll()
 		w.becomes("esp", 4*time.Second+330*time.Millisecond, 0) // between two probes
@@ -217,7 +217,7 @@ func TestNoOrderOfChangesLosesAPacket(t *testing.T) {
 }
 
 func TestALargeClusterAsksOnlyWatchedNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubbletest.Run(t, func(t *testing.T) {
 		w := newWorld(t, maxAsked+2)
 		w.startAll()
 		w.nodes[5].part.Watch([]string{"node9"})
