@@ -99,7 +99,7 @@ func readDevice(h *esp.Have, l netlink.Link) error {
 // Apply implements esp.Kernel.
 func (k *Kernel) Apply(op esp.Op) error {
 	err := k.apply(op)
-	if op.Remove && (nl.Absent(err) || errors.Is(err, unix.EADDRNOTAVAIL)) {
+	if op.Remove && nl.Absent(err) {
 		return nil
 	}
 	return err

@@ -18,14 +18,20 @@ type listener struct {
 	at     netip.AddrPort
 }
 
+func (l *listener) shut() {
+	if l.Conn != nil {
+		_ = l.Close()
+		*l = listener{}
+	}
+}
+
 // listen keeps a socket for probes while the device has its address. p.mu is held.
 func (p *Part) listen() {
 	at := netip.AddrPortFrom(reserved.ESPAddr(p.place.Self), p.place.port)
 	leased := slices.Contains(p.have.Addrs, at.Addr())
 	moved := p.conn.device != p.have.Index || p.conn.at != at
-	if p.conn.Conn != nil && (moved || !leased) {
-		_ = p.conn.Close()
-		p.conn = listener{}
+	if moved || !leased {
+		p.conn.shut()
 	}
 	if p.conn.Conn != nil || !leased {
 		return
@@ -42,10 +48,7 @@ func (p *Part) listen() {
 func (p *Part) closeConn() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.conn.Conn != nil {
-		_ = p.conn.Close()
-		p.conn = listener{}
-	}
+	p.conn.shut()
 }
 
 // probe sends a probe if this node could take the pair's packets by ESP. p.mu is held.
