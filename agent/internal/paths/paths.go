@@ -92,7 +92,7 @@ type pathPeer struct {
 	awaiting   bool
 	late       bool // while awaiting, an answer came to an earlier probe
 	misses     int  // in a row
-	overdue    int  // probes in a row without an answer in time: misses, and those of a slow path
+	overdue    int  // probes in a row that were missed, or whose answers take a second
 	limit      int  // of these, for the path to be dead
 	rest       time.Duration
 	good       int // answers in a row
@@ -237,9 +237,13 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 		if x.awaiting && stalled {
 			x.sent = x.sent.Add(late)
 		}
-		if x.awaiting && now.Sub(x.sent) >= pathWait {
+		expired := x.awaiting && now.Sub(x.sent) >= pathWait
+		if expired {
 			x.awaiting = false
 			x.overdue++
+			if x.late && x.heard == x.seq-1 { // answers take under twice pathWait, which harms no node
+				x.overdue = 0
+			}
 			p.outcome(x.number, x.overdue)
 			if x.late {
 				// The way is slow, and not dead.
@@ -271,7 +275,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 			due = pathAgain
 		case x.dark && !x.sure.IsZero():
 			due = dead
-		case x.misses > 0, x.overdue > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
+		case expired, x.misses > 0, p.worked.Before(p.asked) && len(out) < pathWitnesses:
 			due = 0
 		case p.rests(id, x):
 			due = max(x.rest, 4*well) - pathTick

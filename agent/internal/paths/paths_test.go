@@ -158,6 +158,23 @@ func TestPathsUnderLoad(t *testing.T) {
 	}
 }
 
+// TestOverdueProbes: a satellite or a busy machine is no reason to limit tasks, but a longer queue is.
+func TestOverdueProbes(t *testing.T) {
+	for _, nodes := range []int{3, 100} {
+		for rtt, overdue := range map[time.Duration]bool{600 * time.Millisecond: false, 900 * time.Millisecond: false, 1200 * time.Millisecond: true} {
+			s, last := newPathSim(t, nodes), map[int]int{}
+			s.rtt = rtt
+			s.run(10*time.Second, pathTick)
+			longest := 0
+			s.p.outcome = func(number, count int) { last[number], longest = count, max(longest, count) }
+			s.run(time.Minute, pathTick)
+			if len(last) != nodes || (longest > 0) != overdue {
+				t.Errorf("%d nodes at %s: %d have an outcome, and %d probes in a row were overdue", nodes, rtt, len(last), longest)
+			}
+		}
+	}
+}
+
 // TestPathsFlap: a path that loses most of what it carries is not taken up again
 // every few seconds.
 func TestPathsFlap(t *testing.T) {

@@ -24,8 +24,10 @@ const (
 const (
 	// limitAfter is how many probes in a row are overdue before a path gets a limit. A lossy line seldom loses so many.
 	limitAfter = 3
-	// hopelessAfter is how many in a row show that the limit doesn't help, so the path has another fault.
+	// hopelessAfter is how many more show that the limit doesn't help, so the path has another fault. The limit then ends.
 	hopelessAfter = 20
+	// longestRest is how many more pass at most until the next try.
+	longestRest = 120
 	// keepFor is how long a limit stays after it has last held a packet back.
 	keepFor = 3 * time.Second
 	// maxLimits bounds the filters that each packet passes.
@@ -120,9 +122,11 @@ func (p *path) probed(overdue int, r Reading, sent uint64, room bool) {
 			p.rate, p.held = Unlimited, r.At
 		}
 	case p.rate == Unlimited && overdue > 0 && carried > 2*least:
-		p.rate, p.quick, p.held = max(carried/8, least), carried, r.At
+		p.rate, p.quick, p.held, p.next = max(carried/8, least), carried, r.At, overdue
 	case p.rate == Unlimited:
 		p.rate, p.next = 0, 4*overdue
+	case overdue >= p.next+hopelessAfter:
+		p.rate, p.next = 0, overdue+min(3*overdue, longestRest)
 	case overdue == 0 && p.rate < p.quick:
 		p.rate = min(2*p.rate, p.quick)
 	case overdue == 0:

@@ -92,3 +92,27 @@ func TestABlockedPathIsNoOverload(t *testing.T) {
 		t.Errorf("2.5 s after the repair the limit is %d", rate)
 	}
 }
+
+// TestAUselessLimitEnds: another program fills the line's queue for an hour, so no limit brings the probes back.
+func TestAUselessLimitEnds(t *testing.T) {
+	const steps, demand = 7200, 1_000_000
+	l := line{capacity: 10_000_000}
+	l.run(steps, demand, always)
+	if all := uint64(steps * demand / 2); l.carried < all*8/10 {
+		t.Errorf("%d of %d bytes passed", l.carried, all)
+	}
+}
+
+// TestAFloodAfterAnOutage: the flood begins while the path is blocked, and keeps its probes overdue after the repair.
+func TestAFloodAfterAnOutage(t *testing.T) {
+	for _, outage := range []int{hopelessAfter + 5, 1000} {
+		l := line{capacity: 1_000_000}
+		l.run(outage, 10_000_000, always)
+		l.run(longestRest+hopelessAfter, 10_000_000, never)
+		l.longest = 0
+		l.run(100, 10_000_000, never)
+		if l.longest >= 8 || !slices.Equal(l.Overloaded(), []int{2}) {
+			t.Errorf("after an outage of %d probes, %d in a row are overdue, and overloaded are %v", outage, l.longest, l.Overloaded())
+		}
+	}
+}
