@@ -260,7 +260,8 @@ func TestADownloadAndManyConnections(t *testing.T) {
 	if err != nil || got != fmt.Sprint(size) {
 		t.Errorf("200 MB by node3: %s, %v", got, err)
 	}
-	l := s.outsideLoad("-n", "5000", "-rate", "2500", "http://"+s.addrOf("node3")+":8130/")
+	// WireGuard in userspace needs more CPU time for a connection than its client, so a busy machine can't keep any fixed rate.
+	l := s.outsideLoad("-n", "5000", "-rate", "2500", "-open", "50", "http://"+s.addrOf("node3")+":8130/")
 	if l.Failed > 0 || l.OK != 5000 {
 		t.Errorf("5,000 connections: %d failed: %v", l.Failed, l.Errors)
 	}

@@ -57,6 +57,7 @@ const maxRequests = 1_000_000
 var (
 	hostHeader = flag.String("host", "", "Host header of HTTP requests (default: the URL's host)")
 	allSizes   = flag.Bool("sizes", false, "send fragmented, full and small requests in turn (default: only small ones)")
+	maxOpen    = flag.Int("open", maxRequests, "with -rate, wait while so many requests are open")
 )
 
 // sizeOf returns the size of the nth request. The order shifts from round to round, so that each of three servers
@@ -91,6 +92,9 @@ func run(args []string, n int, rate float64, length, timeout time.Duration, keep
 	}
 	if n <= 0 && length <= 0 {
 		return errors.New("give -n or -for: a load has an end")
+	}
+	if *maxOpen < 1 {
+		return errors.New("-open: use 1 or more")
 	}
 	if n <= 0 || n > maxRequests {
 		n = maxRequests
@@ -140,9 +144,14 @@ func run(args []string, n int, rate float64, length, timeout time.Duration, keep
 	if rate > 0 {
 		var wg sync.WaitGroup
 		t := time.NewTicker(time.Duration(float64(time.Second) / rate))
+		open := make(chan struct{}, *maxOpen)
 	loop:
 		for i := range n {
-			wg.Go(func() { one(i) })
+			open <- struct{}{} // each request has a timeout
+			wg.Go(func() {
+				one(i)
+				<-open
+			})
 			select {
 			case <-ctx.Done():
 				break loop
