@@ -14,7 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -46,14 +45,7 @@ func TestNoWireGuard(t *testing.T) {
 func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64) {
 	s.Helper()
 	plain, vxlan, wireguard = &atomic.Int64{}, &atomic.Int64{}, &atomic.Int64{}
-	fd := -1
-	err := nl.Do("shoal-"+s.Name+"-underlay", func() (err error) {
-		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, int(binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})))
-		return err
-	})
-	if err != nil {
-		s.Fatal(err)
-	}
+	fd := s.packetSocket()
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20)
 	_ = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 100000})
 	ctx, stop := context.WithCancel(context.Background())
@@ -88,7 +80,6 @@ func (s site) tap(text string, all bool) (plain, vxlan, wireguard *atomic.Int64)
 	s.Cleanup(func() {
 		stop()
 		wg.Wait()
-		_ = unix.Close(fd)
 	})
 	return plain, vxlan, wireguard
 }

@@ -71,13 +71,13 @@ func (w espLab) refusesPlainPackets(box *inbox) {
 	inside := [2]netip.Addr{spec.EncryptedAddr(1, 1).Addr(), spec.EncryptedAddr(2, 1).Addr()}
 	w.shell(w.underlayNetns(), fmt.Sprintf("ip route add %s via %s", inside[1], w.NodeList[1].Addr))
 	w.shell(w.hosts[1], "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done")
-	vxlan := w.vxlan.Load()
+	vxlan, forge := w.vxlan.Load(), w.forger(spec.EncryptedVNI)
 	for _, from := range []netip.Addr{lab.Outside, w.NodeList[0].Addr, inside[0]} {
 		for _, to := range []netip.Addr{w.NodeList[1].Addr, inside[1]} {
-			w.sendVXLAN(w.underlayNetns(), from, to, "forged")
+			forge(w.underlayNetns(), from, to, "forged")
 		}
 	}
-	w.sendVXLAN(w.hosts[0], inside[0], inside[1], "of a member")
+	forge(w.hosts[0], inside[0], inside[1], "of a member")
 	w.eventually(slow(2*time.Second), func() error {
 		if n, _ := box.count("of a member"); n != 1 {
 			return fmt.Errorf("the same packet has arrived %d times by ESP", n)
@@ -89,14 +89,21 @@ func (w espLab) refusesPlainPackets(box *inbox) {
 	}
 }
 
-// sendVXLAN sends a datagram from the client's address to the replica, in VXLAN with any source.
-func (w espLab) sendVXLAN(netns string, from, to netip.Addr, text string) {
-	w.Helper()
+// forger returns a function that sends a datagram from the client's address to the replica, in VXLAN with any source.
+// prefix is added to the network's VNI.
+func (w espLab) forger(prefix uint32) func(netns string, from, to netip.Addr, text string) {
 	client := netip.MustParseAddr(w.task("client").Attachments[0].Addrs[0])
-	packet := binary.BigEndian.AppendUint32([]byte{8, 0, 0, 0}, (spec.EncryptedVNI|w.network("app").VNI)<<8)
-	packet = slices.Concat(packet, spec.VTEPMAC(2), spec.VTEPMAC(1), []byte{8, 0})
-	packet = append(packet, udpPacket(netip.AddrPortFrom(client, 999), w.routes[routeFar].to, []byte(text))...)
-	packet = udpPacket(netip.AddrPortFrom(from, 999), netip.AddrPortFrom(to, 4789), packet)
+	header := binary.BigEndian.AppendUint32([]byte{8, 0, 0, 0}, (prefix|w.network("app").VNI)<<8)
+	return func(netns string, from, to netip.Addr, text string) {
+		w.Helper()
+		datagram := udpPacket(netip.AddrPortFrom(client, 999), w.routes[routeFar].to, []byte(text))
+		packet := slices.Concat(header, spec.VTEPMAC(2), spec.VTEPMAC(1), []byte{8, 0}, datagram)
+		w.sendRaw(netns, to, udpPacket(netip.AddrPortFrom(from, 999), netip.AddrPortFrom(to, 4789), packet))
+	}
+}
+
+func (w espLab) sendRaw(netns string, to netip.Addr, packet []byte) {
+	w.Helper()
 	w.inside(netns, func() error {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 		if err != nil {

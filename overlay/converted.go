@@ -60,19 +60,20 @@ func secrecy(v *spec.View) Secrecy {
 // keeping returns o with the networks of another, for a View that may lack some. One of these may be gone, and a new
 // network may have its VNI.
 func (o Secrecy) keeping(had Secrecy) Secrecy {
-	union := func(a, b string) string {
-		var vnis []uint64
-		for _, text := range split(a + " " + b) {
-			if n, err := strconv.ParseUint(text, 10, 24); err == nil {
-				vnis = append(vnis, n)
-			}
-		}
-		return Join(vnis)
-	}
 	if o.Converts {
-		o.Converted, o.Closed = union(o.Converted, had.Converted), union(o.Closed, had.Closed)
+		o.Converted, o.Closed = unionOfVNIs(o.Converted, had.Converted), unionOfVNIs(o.Closed, had.Closed)
 	}
 	return o
+}
+
+func unionOfVNIs(a, b string) string {
+	var vnis []uint64
+	for _, text := range split(a + " " + b) {
+		if n, err := strconv.ParseUint(text, 10, 24); err == nil {
+			vnis = append(vnis, n)
+		}
+	}
+	return Join(vnis)
 }
 
 // inside6 returns a node's IPv6 address inside of WireGuard; invalid: it needs none.

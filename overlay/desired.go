@@ -25,7 +25,7 @@ const Reads = spec.ChangedSelf | spec.ChangedPeers | spec.ChangedNetworks | spec
 func Desired(v *spec.View) State { return new(Memo).Desired(v) }
 
 // members lets in what comes from nodes of the cluster. While the View is not
-// complete some of them may be missing in it, and what was let in stays.
+// complete some of them may be missing in it, and what was let in stays: see keeping.
 func (s *State) members(v *spec.View, m *Memo) {
 	var vnis []uint32
 	for _, n := range v.Networks {
@@ -64,10 +64,15 @@ func (s *State) members(v *spec.View, m *Memo) {
 	}
 	under := Underlay{Addr: v.Underlay.Addr, Peers: Join(peers)}
 	s.Add(under)
-	if v.Complete {
-		s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: under.Peers, VNIs: Join(vnis), Agents: m.agents(v, agents),
-			Converts: v.Encryption.Converts})
-	}
+	s.Add(Members{Table: MembersTable(v.Instance), Port: v.Underlay.VXLANPort, Peers: under.Peers, VNIs: Join(vnis), Agents: m.agents(v, agents),
+		Converts: v.Encryption.Converts, Encrypts: v.Encryption.On()})
+}
+
+// keeping returns o with the nodes and networks of another, for a View that may lack some.
+func (o Members) keeping(had Members) Members {
+	union := func(a, b string) string { return Join(split(a + " " + b)) }
+	o.Peers, o.Agents, o.VNIs = union(o.Peers, had.Peers), union(o.Agents, had.Agents), unionOfVNIs(o.VNIs, had.VNIs)
+	return o
 }
 
 // network is what the parts of Desired share about one network.

@@ -146,8 +146,7 @@ func filterOf(t *testing.T, s overlay.State, network string) (f overlay.Filter) 
 	return f
 }
 
-// TestMembers: all nodes, whatever is thought of them, and only when all are
-// known.
+// TestMembers: all nodes, whatever is thought of them. A View that may lack some removes none.
 func TestMembers(t *testing.T) {
 	v := sample()
 	v.Peers[1].Liveness = spec.PeerDead
@@ -166,8 +165,8 @@ func TestMembers(t *testing.T) {
 	}
 	v.Complete, v.Peers = false, v.Peers[:1]
 	part := overlay.Desired(v)
-	if part.Get(overlay.Members{}.Key()) != nil {
-		t.Error("members of a View that is not complete")
+	if part.Get(overlay.Members{}.Key()) == nil {
+		t.Error("a node that boots without managers has no table of members")
 	}
 	have.Add(part.Get(overlay.Underlay{}.Key())) // it is observed as it is wanted
 	if ops, _ := overlay.Diff(part, have, time.Time{}); len(ops) != 0 {

@@ -105,6 +105,10 @@ func (s State) Resolve(have State) State {
 				o.MTU = spec.Network{Subnets: []netip.Prefix{o.Addr6}}.DeviceMTU(o.MTU)
 			}
 			out.Add(o)
+		case Members:
+			if had, ok := have.Get(k).(Members); ok && !s.Complete {
+				out.Add(o.keeping(had))
+			}
 		case Secrecy:
 			if had, ok := have.Get(k).(Secrecy); ok && !s.Complete {
 				out.Add(o.keeping(had))

@@ -141,6 +141,7 @@ type Members struct {
 	Agents string
 	// Converts is set if packets with these VNIs may also come through WireGuard. See Secrecy.
 	Converts bool
+	Encrypts bool   // the cluster has encrypted networks, whose VNIs aren't listed
 	Fault    string // observed only
 }
 

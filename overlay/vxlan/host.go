@@ -57,7 +57,6 @@ func hostRules(name string, routed *[]string) nft.Ruleset {
 		forward = append(forward, r(ifIn(expr.MetaKeyIIFNAME, setRouted), ifIn(expr.MetaKeyOIFNAME, setRouted), nft.Because(whyNoRouter, nft.Drop)))
 	}
 	rs.Chains = []nft.Chain{nft.At(reserved.HostWay, forward...), nft.At(reserved.HostMasq, hostMasq(spec.EgressPrefixes...)...)}
-	correctAnswers(&rs, reserved.HostAsked, reserved.HostAnswered, spec.EgressPrefixes...)
 	return rs
 }
 
@@ -198,7 +197,7 @@ func (d *Dataplane) delForwarding(o overlay.Forwarding) error {
 			}
 		}
 		d.routed = nil
-		d.releaseNAT()
+		release(&d.nat)
 		return delTable(hostTable(o.Table))
 	})
 }

@@ -34,7 +34,6 @@ func host6Rules(name string, routed *[]string) nft.Ruleset {
 		rs.Chains = append(rs.Chains, nft.At(reserved.HostWay6,
 			r(nft.NFProto(true), ifIn(expr.MetaKeyIIFNAME, setRouted), ifIn(expr.MetaKeyOIFNAME, setRouted), nft.Because(whyNoRouter, nft.Drop))))
 	}
-	correctAnswers(&rs, reserved.HostAsked6, reserved.HostAnswered6, spec.EgressPrefix6)
 	return rs
 }
 

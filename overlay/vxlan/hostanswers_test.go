@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -55,8 +56,7 @@ func TestNodeAnswersFromTheAskedAddress(t *testing.T) {
 				_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
 				return conn
 			}
-			in(host, hostRules("egress", nil).Write)
-			in(host, host6Rules("egress6", nil).Write)
+			in(host, membersRules(overlay.Members{Table: "members", Port: 4789}).Write)
 			server, asker := listen(host), listen(client)
 			pass := func(from, to *net.UDPConn, dest netip.AddrPort) netip.AddrPort {
 				t.Helper()

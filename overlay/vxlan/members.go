@@ -3,6 +3,7 @@ package vxlan
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/google/nftables"
@@ -12,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nft"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/overlay"
+	"github.com/shoalnet/shoal/spec"
 )
 
 func membersTable(name string) nft.TableName {
@@ -60,6 +62,8 @@ func parseAgentKey(k []byte) (netip.AddrPort, bool) {
 // Tasks have no business with agents, their own node's or another's. They are kept from them in
 // addition to the agents' certificates. They are refused, not dropped: nobody is to wait for what
 // can't be.
+//
+// The rules of correctAnswers share these chains, because all VXLAN would pass their own.
 func membersRules(o overlay.Members) nft.Ruleset {
 	way := overlay.HostPrefix + "*"
 	v6 := false
@@ -100,12 +104,18 @@ func membersRules(o overlay.Members) nft.Ruleset {
 	stranger = r(stranger, nft.Because(whyNoMember, nft.Drop))
 	// The underlay has one family: what comes by the other is from no member.
 	strangers := []nft.Rule{r(port, notFrom(setPeers, v6), stranger), r(nft.NFProto(!v6), port, stranger)}
-	untracked := r(port, vniIn(setVNIs), nft.Notrack)
+	untracked := []nft.Rule{r(notUDP, nft.Accept)}
+	if o.Encrypts {
+		untracked = append(untracked, r(port, encryptedVNI, nft.Notrack, nft.Accept))
+	}
+	untracked = append(untracked, r(port, vniIn(setVNIs), nft.Notrack, nft.Accept))
+	asked, answers := correctAnswers(&rs, spec.EgressPrefixes...)
+	asked6, answers6 := correctAnswers(&rs, spec.EgressPrefix6)
 	rs.Chains = []nft.Chain{
-		nft.At(reserved.Member, append(strangers, ofTasks...)...),
+		nft.At(reserved.Member, slices.Concat(strangers, ofTasks, asked, asked6)...),
 		nft.At(reserved.Through, ofTasks...),
-		nft.At(reserved.RawIn, untracked),
-		nft.At(reserved.RawOut, untracked),
+		nft.At(reserved.RawIn, untracked...),
+		nft.At(reserved.RawOut, slices.Concat(untracked, answers, answers6)...),
 	}
 	return rs
 }
@@ -119,6 +129,8 @@ func toAgent(proto byte, v6 bool) nft.Rule {
 	}
 	return r(nft.NFProto(v6), nft.L4Proto(proto), nft.Of(nft.LoadDst(v6, 8), nft.LoadTransport(port, 2, 2), &expr.Lookup{SourceRegister: 8, SetName: setAgents}))
 }
+
+var notUDP = nft.Of(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{unix.IPPROTO_UDP}})
 
 // udpTo matches a UDP destination port.
 func udpTo(port int) nft.Rule {

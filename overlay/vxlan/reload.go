@@ -43,10 +43,31 @@ func (d *Dataplane) keepNAT() {
 	}
 }
 
-// releaseNAT removes that table.
-func (d *Dataplane) releaseNAT() {
-	if d.nat != nil {
-		_ = d.nat.Close() // the socket is gone in any case
-		d.nat = nil
+// keptSecrecy is the table that refuses plain packets of encrypted networks after 'nft flush ruleset'. Routes keep those of
+// this node in WireGuard.
+func keptSecrecy(instance string, o overlay.Secrecy) nft.Ruleset {
+	return nft.Ruleset{Family: nftables.TableFamilyINet, Name: reserved.HostTable(instance, reserved.TableReloadSecrecy),
+		Sets: secrecySets(o), Chains: []nft.Chain{nft.At(reserved.KeepSecrecy, onlyEncrypted(o, nft.IIFNot, nft.Drop)...)}}
+}
+
+// keepSecrecy writes that table in the calling thread's namespace. A node works without it, as it must before Linux 5.12.
+func (d *Dataplane) keepSecrecy(o overlay.Secrecy) {
+	rules := keptSecrecy(d.cfg.Instance, o)
+	if !d.cfg.KeepNAT || d.secrecy != nil && d.secrecy.Rewrite(rules) == nil {
+		return
+	}
+	var err error
+	d.secrecy, err = rules.Own()
+	if err != nil {
+		d.secrecy = &nft.Owned{} // the next write of the ordinary table tries again
+		d.log.Info("'nft flush ruleset' will let plain packets into encrypted networks for a moment; to prevent that, Shoal needs Linux 5.12", "error", err)
+	}
+}
+
+// release removes one of these tables.
+func release(table **nft.Owned) {
+	if *table != nil {
+		_ = (*table).Close() // the socket is gone in any case
+		*table = nil
 	}
 }

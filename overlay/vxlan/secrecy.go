@@ -26,32 +26,36 @@ func secrecyTable(name string) nft.TableName {
 // networks, and nothing else: neither tasks nor the node's programs reach other nodes by it.
 func secrecyRules(o overlay.Secrecy) nft.Ruleset {
 	wg := overlay.WireGuardPrefix + "*"
-	ours := r(udpTo(o.Port), encryptedVNI)
 	plain, other := nft.Because(whyPlain, nft.Drop), nft.Because(whyNoVXLAN, nft.Drop)
-	arrivesPlain, leavesPlain := nft.IIFNot(wg), nft.OIFNot(wg)
-	if o.Mesh {
-		arrivesPlain, leavesPlain = r(arrivesPlain, nft.IIFNot(reserved.DevMesh)), r(leavesPlain, nft.OIFNot(reserved.DevMesh))
-	}
-	in := []nft.Rule{r(ours, arrivesPlain, plain), r(ours, nft.Accept)}
-	out := []nft.Rule{r(ours, leavesPlain, plain), r(ours, nft.Accept)}
-	untracked := []nft.Rule{r(ours, nft.Notrack)}
-	rs := nft.Ruleset{Family: nftables.TableFamilyINet, Name: o.Table}
-	if o.Converts {
-		rs.Sets = []nft.Set{vniSet(setConverted, o.Converted), vniSet(setClosed, o.Closed)}
-		converted, closed := r(udpTo(o.Port), vniIn(setConverted)), r(udpTo(o.Port), vniIn(setClosed))
-		// These come first, because a network that has turned encryption off keeps its VNI.
-		in = append([]nft.Rule{r(closed, arrivesPlain, plain), r(converted, nft.Accept)}, in...)
-		out = append([]nft.Rule{r(closed, leavesPlain, plain), r(converted, nft.Accept)}, out...)
-		untracked = append(untracked, r(converted, nft.Notrack))
-	}
-	rs.Chains = []nft.Chain{
-		nft.At(reserved.OnlyIn, append(in, r(nft.IIF(wg), other))...),
-		nft.At(reserved.OnlyOut, append(out, r(nft.OIF(wg), other))...),
-		nft.At(reserved.OnlyThrough, r(ours, plain), r(nft.IIF(wg), other), r(nft.OIF(wg), other)),
-		nft.At(reserved.EncryptedIn, untracked...),
-		nft.At(reserved.EncryptedOut, untracked...),
+	rs := nft.Ruleset{Family: nftables.TableFamilyINet, Name: o.Table, Sets: secrecySets(o), Chains: []nft.Chain{
+		nft.At(reserved.OnlyIn, append(onlyEncrypted(o, nft.IIFNot, plain), r(nft.IIF(wg), other))...),
+		nft.At(reserved.OnlyOut, append(onlyEncrypted(o, nft.OIFNot, plain), r(nft.OIF(wg), other))...),
+		nft.At(reserved.OnlyThrough, r(udpTo(o.Port), encryptedVNI, plain), r(nft.IIF(wg), other), r(nft.OIF(wg), other)),
+	}}
+	if o.Converts { // membersRules has the other encrypted networks
+		untracked := r(udpTo(o.Port), vniIn(setConverted), nft.Notrack)
+		rs.Chains = append(rs.Chains, nft.At(reserved.EncryptedIn, untracked), nft.At(reserved.EncryptedOut, untracked))
 	}
 	return rs
+}
+
+func secrecySets(o overlay.Secrecy) []nft.Set {
+	if !o.Converts {
+		return nil
+	}
+	return []nft.Set{vniSet(setConverted, o.Converted), vniSet(setClosed, o.Closed)}
+}
+
+// onlyEncrypted returns rules that accept the VXLAN of encrypted networks in WireGuard, and refuse it on other devices.
+func onlyEncrypted(o overlay.Secrecy, deviceIsNot func(string) nft.Rule, refuse nft.Rule) (rules []nft.Rule) {
+	port, plain := udpTo(o.Port), deviceIsNot(overlay.WireGuardPrefix+"*")
+	if o.Mesh {
+		plain = r(plain, deviceIsNot(reserved.DevMesh))
+	}
+	if o.Converts { // these come first, because a network that has turned encryption off keeps its VNI
+		rules = []nft.Rule{r(port, vniIn(setClosed), plain, refuse), r(port, vniIn(setConverted), nft.Accept)}
+	}
+	return append(rules, r(port, encryptedVNI, plain, refuse), r(port, encryptedVNI, nft.Accept))
 }
 
 // encryptedVNI matches the first octet of the VNI, after 8 octets of UDP and 4 of VXLAN (RFC
@@ -79,13 +83,15 @@ func (d *Dataplane) observeSecrecy(o overlay.Secrecy) (*overlay.Secrecy, error) 
 			return err
 		}
 		found, o.Fault = true, secrecyRules(o).Fault(t)
-		if !o.Converts {
-			return nil
+		if o.Converts {
+			if o.Converted, err = readVNIs(secrecyTable(o.Table), setConverted); err != nil {
+				return err
+			}
+			o.Closed, err = readVNIs(secrecyTable(o.Table), setClosed)
 		}
-		if o.Converted, err = readVNIs(secrecyTable(o.Table), setConverted); err != nil {
-			return err
+		if adopted := o.Fault == "" && d.secrecy == nil; adopted && err == nil {
+			d.keepSecrecy(o)
 		}
-		o.Closed, err = readVNIs(secrecyTable(o.Table), setClosed)
 		return err
 	})
 	if err != nil || !found {
@@ -106,7 +112,11 @@ func (d *Dataplane) observeSecrecy(o overlay.Secrecy) (*overlay.Secrecy, error) 
 }
 
 func (d *Dataplane) putSecrecy(o overlay.Secrecy) error {
-	if err := d.do("", secrecyRules(o).Write); err != nil {
+	err := d.do("", func() error {
+		defer d.keepSecrecy(o)
+		return secrecyRules(o).Write()
+	})
+	if err != nil {
 		return err
 	}
 	s, err := d.in("")
@@ -125,7 +135,17 @@ func (d *Dataplane) putSecrecy(o overlay.Secrecy) error {
 	return nil
 }
 
+// delSecrecy leaves the routes to another agent in the namespace that has such a table.
 func (d *Dataplane) delSecrecy(o overlay.Secrecy) error {
+	release(&d.secrecy)
+	var others []nft.TableName
+	err := d.do("", func() (err error) {
+		others, err = nft.OfOtherAgents(d.cfg.Instance, reserved.TableEncrypted)
+		return errors.Join(err, delTable(secrecyTable(o.Table)))
+	})
+	if err != nil || len(others) > 0 {
+		return err
+	}
 	s, err := d.in("")
 	if err != nil {
 		return err
@@ -134,5 +154,5 @@ func (d *Dataplane) delSecrecy(o overlay.Secrecy) error {
 	if err = s.h.RouteDel(secrecyRoute(spec.EncryptedPrefix)); nl.Absent(err) {
 		err = nil
 	}
-	return errors.Join(err, d.do("", func() error { return delTable(secrecyTable(o.Table)) }))
+	return err
 }

@@ -66,8 +66,8 @@ type Config struct {
 	Notices *nl.Notices
 	// FastPath: devices of networks and egress links get a clsact qdisc, for the filters of package internal/plane/fastpath/tc.
 	FastPath bool
-	// KeepNAT lets open connections survive 'nft flush ruleset' on the host. That takes a table which only this
-	// Dataplane can remove, as Close does.
+	// KeepNAT lets open connections survive 'nft flush ruleset' on the host, and keeps plain packets out of encrypted
+	// networks meanwhile. That takes tables which only this Dataplane can remove, as Close does.
 	KeepNAT bool
 	// WireGuard is the only kind of WireGuard to use. "" takes the kernel's where there is one.
 	WireGuard string
@@ -100,6 +100,7 @@ type Dataplane struct {
 	// knowsRouted has the tables that these two have been read from.
 	knowsRouted map[nft.TableName]bool
 	nat         *nft.Owned // see keepNAT; nil: none
+	secrecy     *nft.Owned // see keepSecrecy; nil: none
 
 	underlay underlay
 	wg       wireGuard
@@ -121,7 +122,8 @@ func New(cfg Config) *Dataplane {
 func (d *Dataplane) Close() {
 	d.hangUp()
 	d.wgClose()
-	d.releaseNAT()
+	release(&d.nat)
+	release(&d.secrecy)
 	for ns := range d.places {
 		d.forgetPlace(ns)
 	}

@@ -42,7 +42,8 @@ func (k *Rules) Meter(point string, p *Packet) string { return k.meter(point, p,
 func (k *Rules) meter(point string, p *Packet, changers bool) string {
 	for _, at := range k.at(point, p.v6()) {
 		ours := func(h reserved.Hook) bool {
-			return h.Where == reserved.Host && strings.HasSuffix(at.t.Name, h.Table) && at.c.Name == h.Chain && at.c.Prio == h.Prio
+			inTable := h.Where == reserved.Host && strings.HasSuffix(strings.TrimSuffix(at.t.Name, ownedSuffix), h.Table)
+			return inTable && at.c.Name == h.Chain && at.c.Prio == h.Prio
 		}
 		if at.c.Type == reserved.NAT || slices.ContainsFunc(reserved.Hooks, ours) {
 			continue

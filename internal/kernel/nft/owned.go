@@ -58,6 +58,18 @@ func (o *Owned) Change(fill func(*Tx)) error {
 	return nil
 }
 
+// Rewrite makes the table like a rule set in one step, or ends it. Call it in the table's namespace.
+func (o *Owned) Rewrite(r Ruleset) error {
+	if o.Ended() {
+		return fmt.Errorf("nftables table %s has ended", r.Name)
+	}
+	have, err := Read(o.family, o.name)
+	if err != nil || have == nil {
+		return errors.Join(fmt.Errorf("can't read nftables table %s", r.Name), err, o.Close())
+	}
+	return o.Change(func(t *Tx) { r.addOver(t, have, func() {}) })
+}
+
 // Has reports whether a set of the table has a key. Call it in the table's namespace.
 func (o *Owned) Has(set string, key []byte) (bool, error) { return Has(o.family, o.name, set, key) }
 

@@ -38,7 +38,8 @@ const (
 	Route  = "route" // as filter, and another mark has the packet routed again
 )
 
-// Hook is a chain that packets meet.
+// Hook is a chain that packets meet. A chain of the type filter costs each packet at its hook more than several rules, so
+// add rules to one that exists.
 type Hook struct {
 	Where string // namespace
 	Table string // nftables table
@@ -64,10 +65,10 @@ var (
 	HostMasq  = Hook{Host, TableEgress, "postrouting", NAT, Postrouting, 100, "gives packets to the outside the node's address"}
 	HostWay6  = Hook{Host, TableEgress6, "forward", Filter, Forward, 0, "keeps IPv6 from passing between devices that the node didn't route between before"}
 	HostMasq6 = Hook{Host, TableEgress6, "postrouting", NAT, Postrouting, 100, "gives IPv6 packets to the outside the node's address"}
-	Member    = Hook{Host, TableMembers, "input", Filter, Input, 0, "accepts VXLAN of Shoal's networks only from nodes, and keeps tasks from agents' ports"}
+	Member    = Hook{Host, TableMembers, "input", Filter, Input, 0, "accepts VXLAN of Shoal's networks only from nodes, keeps tasks from agents' ports, and remembers the address at which a task sends UDP to the node"}
 	Through   = Hook{Host, TableMembers, "forward", Filter, Forward, 0, "keeps tasks from other nodes' VXLAN and agents' ports"}
 	RawIn     = Hook{Host, TableMembers, "untracked-in", Filter, Prerouting, -300, "keeps VXLAN out of conntrack"}
-	RawOut    = Hook{Host, TableMembers, "untracked-out", Filter, Output, -300, "keeps VXLAN out of conntrack"}
+	RawOut    = Hook{Host, TableMembers, "output", Filter, Output, -350, "keeps VXLAN out of conntrack, and gives the node's UDP answers to a task the address that it has asked"}
 	DNS       = Hook{Task, TableTask, "output", NAT, Output, -110, "sends DNS queries to the name server's socket (with NAT only)"}
 	DNSPorts  = Hook{Task, TableTask, "name-server", Filter, Output, -300, "sends DNS queries to the name server's socket and back, without conntrack"}
 
@@ -81,8 +82,8 @@ var (
 	OnlyIn       = Hook{Host, TableEncrypted, "input", Filter, Input, 0, "accepts packets of encrypted networks only from WireGuard, and nothing else from it"}
 	OnlyOut      = Hook{Host, TableEncrypted, "output", Filter, Output, 0, "drops packets of encrypted networks that would leave without WireGuard"}
 	OnlyThrough  = Hook{Host, TableEncrypted, "forward", Filter, Forward, 0, "forwards nothing from or to WireGuard"}
-	EncryptedIn  = Hook{Host, TableEncrypted, "untracked-in", Filter, Prerouting, -300, "keeps VXLAN inside of WireGuard out of conntrack"}
-	EncryptedOut = Hook{Host, TableEncrypted, "untracked-out", Filter, Output, -300, "keeps VXLAN inside of WireGuard out of conntrack"}
+	EncryptedIn  = Hook{Host, TableEncrypted, "untracked-in", Filter, Prerouting, -300, "keeps VXLAN of networks that were encrypted later out of conntrack"}
+	EncryptedOut = Hook{Host, TableEncrypted, "untracked-out", Filter, Output, -300, "keeps VXLAN of networks that were encrypted later out of conntrack"}
 
 	// Packages vip/nft and vip/ipvs.
 	Balance = Hook{Network, TableVIP, "prerouting", NAT, Prerouting, -100, "sends connections to a virtual IP to a replica (nft)"}
@@ -103,7 +104,7 @@ var (
 	Loopback  = Hook{Host, TablePublish, "loopback", Filter, Prerouting, -300, "drops packets from tasks to 127.0.0.0/8; marks the answers of virtual IPs for reverse path filters"}
 	Publish   = Hook{Host, TablePublish, "prerouting", NAT, Prerouting, -105, "sends published ports to their virtual IP, before Docker's and firewalld's rules"}
 	PublishUs = Hook{Host, TablePublish, "output", NAT, Output, -105, "the same for the node's own programs"}
-	Private   = Hook{Host, TablePublish, "private", Filter, Output, 0, "keeps the node's programs from virtual IPs, but for published ports"}
+	Private   = Hook{Host, TablePublish, "private", Filter, Output, -110, "keeps the node's programs from virtual IPs, and marks their packets to published ports as steer does"}
 	SNAT      = Hook{Host, TablePublish, "postrouting", NAT, Postrouting, 95, "gives clients without an address of their own that of the node, before Docker's rules"}
 	Zones     = Hook{Network, TableIngress, "zones", Filter, Prerouting, -300, "has a conntrack zone for each node that connections enter by"}
 	Entered   = Hook{Network, TableIngress, "marks", Filter, Prerouting, -152, "marks connections with the node that they entered by, after conntrack and before entry"}
@@ -112,7 +113,6 @@ var (
 	NoReplica = Hook{Network, TableIngress, "refuse", Filter, Input, 0, "refuses published ports without replicas"}
 
 	Steer   = Hook{Host, TablePublish, "steer", Filter, Prerouting, 200, "marks the packets of published ports for the routing table of virtual IPs"}
-	SteerUs = Hook{Host, TablePublish, "steer-own", Filter, Output, -110, "the same for the node's own programs"}
 	Steered = Hook{Host, TablePublish, "steered", Filter, Forward, -400, "removes that mark, before other programs' rules"}
 	Astray  = Hook{Host, TablePublish, "astray", Filter, Postrouting, 290, "drops packets of published ports that have missed their network"}
 
@@ -158,9 +158,8 @@ var (
 // Hooks lists all of them.
 var Hooks = []Hook{Source, Entry, Inside, Self, Gateway, WayOut, Leak, HostWay, HostMasq, HostWay6, HostMasq6, Member, Through, RawIn, RawOut, OnlyIn, OnlyOut, OnlyThrough, EncryptedIn, EncryptedOut, DNS, DNSPorts, Asked, Answered, Policy,
 	Balance, Refuse, Hairpin, Choose, Chosen, IPVSErrors, FromIPVS, Show, Shown, CountRefused, Loopback, Publish, PublishUs, Private, SNAT, Zones, Entered, Errors, ToLocal, NoReplica, SourcePorts, SourcePortsOut,
-	Steer, SteerUs, Steered, Astray,
-	ProxySource, ProxySlots, Copy, Outer, OuterOrders, KeepNAT,
-	HostAsked, HostAnswered, HostAsked6, HostAnswered6,
+	Steer, Steered, Astray,
+	ProxySource, ProxySlots, Copy, Outer, OuterOrders, KeepNAT, KeepSecrecy,
 	ToBackend, NoBackend, BackendInside, BackendHere,
 	MeshIn, MeshSource, MeshOut, MeshThrough, ToKernel, FromKernel,
 	Witness, Floating, Answers, Prompts, AliasIn, AliasLeak, EgressGuard, EgressSource}

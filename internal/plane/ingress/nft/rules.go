@@ -221,7 +221,7 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft()), RegAddrMin: 1},
 		}},
 	)
-	us := slices.Concat(translate[:2], []nft.Rule{steer}, translate[2:], []nft.Rule{unsteer}) // see steeringChains
+	us := slices.Concat(translate[:2], []nft.Rule{steer}, translate[2:], []nft.Rule{unsteer}) // see steerOwn
 	if f {
 		// The kernel has no route_localnet for IPv6: what is sent to ::1 would get no answer.
 		us = append([]nft.Rule{r(daddr(loopback), nft.Return)}, us...)
@@ -241,7 +241,7 @@ func hostRules(o ingress.HostTable) nft.Ruleset {
 			nft.At(reserved.Loopback, r(daddr(loopback), nft.IIF(way), nft.Drop), f.steerAnswers()),
 			nft.At(reserved.Publish, append([]nft.Rule{r(daddr(loopback), nft.Return)}, translate...)...),
 			nft.At(reserved.PublishUs, us...),
-			nft.At(reserved.Private, r(ctNotDNAT, nft.OIF(way), f.daddrIn(setPrivate), f.reject())), // untracked VXLAN ends at the first match
+			nft.At(reserved.Private, r(ctNotDNAT, nft.OIF(way), f.daddrIn(setPrivate), f.reject()), f.steerOwn()), // untracked VXLAN ends at the first matches
 			nft.At(reserved.SNAT, post...),
 		},
 	}

@@ -41,17 +41,20 @@ func (f fam) steerAnswers() nft.Rule {
 	return r(f.fromVIP(), nft.Of(nft.LoadDst(bool(f), 1)), nft.NotIn(setPrivate), steer)
 }
 
-// steeringChains set and clear the bit. The kernel routes the node's own packets as it translates them, so these need
-// the bit before that.
-func (f fam) steeringChains() []nft.Chain {
+// steerOwn marks the node's own packets. The kernel routes these as it translates them, so they need the bit before that.
+func (f fam) steerOwn() nft.Rule {
 	answerer := nft.CTReply{Key: unix.NFT_CT_SRC_IP, Reg: 1}
 	if f {
 		answerer.Key = unix.NFT_CT_SRC_IP6
 	}
+	return r(ctDNAT, ctOriginal, nft.Of(answerer), nft.In(setPrivate), steer)
+}
+
+// steeringChains set and clear the bit of other machines' packets.
+func (f fam) steeringChains() []nft.Chain {
 	toVIP := r(ctDNAT, ctOriginal, f.daddrIn(setPrivate))
 	return []nft.Chain{
 		nft.At(reserved.Steer, r(toVIP, steer)),
-		nft.At(reserved.SteerUs, r(ctDNAT, ctOriginal, nft.Of(answerer), nft.In(setPrivate), steer)),
 		nft.At(reserved.Steered, r(steered, toVIP, unsteer), r(steered, f.fromVIP(), unsteer)),
 		nft.At(reserved.Astray, r(toVIP, nft.OIFNot(ingress.DevPrefix+"*"), nft.Drop)),
 	}
