@@ -2,6 +2,8 @@ package integration
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,7 +13,7 @@ import (
 )
 
 // advisedCommand finds the command in a line of doctor about a firewall.
-var advisedCommand = regexp.MustCompile(`(?m)^warning +firewall .*? '((?:nft|ip6?tables)[^']+)'`)
+var advisedCommand = regexp.MustCompile(`(?m)^(?:warning|problem) +firewall .*? '((?:nft|ip6?tables)[^']+)'`)
 
 // followFirewallAdvice runs doctor's first command for a node's firewall.
 func (s site) followFirewallAdvice(node string) {
@@ -98,6 +100,44 @@ func TestFirewallAdvice(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestFirewallOfTheManual: a default cluster works behind the manual's rules, with VXLAN's port closed on the wire. Without
+// the rule for decrypted packets, doctor names that one cause, and its command helps.
+func TestFirewallOfTheManual(t *testing.T) {
+	t.Parallel()
+	s := own(t, "itman", lab.Options{Nodes: 2, Managers: 1})
+	page, err := os.ReadFile(filepath.Join(repo, "docs/start/install.md"))
+	s.must(err)
+	rules := regexp.MustCompile(`(?s)table inet filter \{.*?\n\}`).FindString(string(page))
+	rules = regexp.MustCompile(`# only with --encrypt=false:\n.*`).ReplaceAllString(strings.ReplaceAll(rules, "192.0.2.", "172.30.0."), "")
+	load := func(node, text string) {
+		file := filepath.Join(t.TempDir(), "nftables.conf")
+		s.must(os.WriteFile(file, []byte("table inet filter\ndelete table inet filter\n"+text+"\n"), 0o600))
+		s.ok(node, "nft -f %s", file)
+	}
+	load("node1", rules)
+	load("node2", rules)
+	s.ok("node1", "shoal net create app")
+	s.whoami("web", 1, "--network app --constraint node.name==node2")
+	s.ok("node1", "shoal run -d --name c --node node1 --network app -- sleep 1d")
+	works := func() {
+		t.Helper()
+		s.awaitHealthy()
+		s.fair("by name", s.inTask("c", "-n 6 http://web/"), 1)
+		s.wantIn("doctor", s.on("node2", "shoal", "doctor").out, "the host's rules don't block Shoal")
+	}
+	works()
+	for _, text := range []string{
+		strings.Replace(rules, `iifname "shw*" udp dport 4789 accept`, "", 1),
+		"table inet filter { chain input { type filter hook input priority filter; udp dport 4789 drop; }; }",
+	} {
+		load("node2", text)
+		s.awaitDoctorSays("node2", "unreachable over VXLAN")
+		s.oneCause("node2", "4789/udp on the interfaces shw0, shw1 and shwx")
+		s.followFirewallAdvice("node2")
+		works()
 	}
 }
 

@@ -63,7 +63,7 @@ func TestJoinProvesEncryption(t *testing.T) {
 		s.matches("node3", "alone", "curl -sm 2 http://127.0.0.1:8080/")
 	}
 	mend = s.dropInput("node3", "udp dport 4789")
-	docker.refuses("accept 4789/udp on the interfaces shw0 and shw1", "swarm %s", join("manager"))
+	docker.refuses("accept 4789/udp on the interfaces shw0, shw1 and shwx", "swarm %s", join("manager"))
 	s.isOutside("node3")
 	works()
 	mend()

@@ -3,6 +3,7 @@ package checks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,9 +44,13 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 			out = append(out, doctor.Warn("can't read the host's firewall rules: "+err.Error(), ""))
 		}
 		for _, r := range rules {
-			out = append(out, blockedPort(r.Port, fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port),
-				r.Advice(nodeAddrs(n.Self, n.Assignment()), r.Port == n.Self.Cluster.DataPathPort && n.Assignment().Encryption().On())))
+			out = append(out, dropRuleFinding(n, r))
 		}
+	}
+	host := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}} // its rules are read once
+	var inside []doctor.Finding
+	if out == nil {
+		inside = tunnelFindings(ctx, f.Tracer, n.View(), n.Self.Cluster.DataPathPort, host)
 	}
 	if f.Blocked != nil {
 		texts, err := f.Blocked(ctx)
@@ -54,23 +59,37 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 		}
 		for _, t := range texts {
 			fault, advice, _ := strings.Cut(t, ingress.BeforeAdvice)
-			out = append(out, doctor.Warn(fault, advice))
+			if inside == nil || !strings.HasSuffix(fault, ingress.NoRuleForVXLAN) { // the traced finding has the command
+				out = append(out, doctor.Warn(fault, advice))
+			}
 		}
 	}
-	host := trace.Node{Places: []trace.Place{{Label: "host"}}, Rules: map[string]any{}} // its rules are read once
 	routes := f.ServesRoutes != nil && f.ServesRoutes()
 	if out == nil {
 		out = append(f.tracedFindings(ctx, n, host), closedPortFindings(ctx, f.Tracer, n.View(), host)...)
-		out = append(out, tunnelFindings(ctx, f.Tracer, n.View(), n.Self.Cluster.DataPathPort, host)...)
 		if routes {
 			out = append(out, closedRouteFindings(ctx, f.Tracer, n.View(), host)...)
 		}
 	}
-	out = append(out, outputFindings(ctx, f.Tracer, n.View(), routes, host)...)
+	out = slices.Concat(out, inside, outputFindings(ctx, f.Tracer, n.View(), routes, host))
 	if out == nil {
 		out = []doctor.Finding{doctor.OK("the host's rules don't block Shoal")}
 	}
 	return out
+}
+
+func dropRuleFinding(n *doctor.Node, r ingress.DropRule) doctor.Finding {
+	message := fmt.Sprintf("a rule of nftables table %s, chain %s drops packets of port %d, which the nodes use among themselves", r.Table, r.Chain, r.Port)
+	vxlan := r.Port == n.Self.Cluster.DataPathPort
+	if vxlan && !sendsPlain(n.View()) {
+		return blockedInside(r.Port, message, r.AdviceInside())
+	}
+	return blockedPort(r.Port, message, r.Advice(nodeAddrs(n.Self, n.Assignment()), vxlan && n.Assignment().Encryption().On()))
+}
+
+// sendsPlain reports whether the node may need VXLAN's port outside of WireGuard.
+func sendsPlain(v *spec.View) bool {
+	return v == nil || !v.ProbeNetwork().SendsEncrypted() || v.Tries(spec.PlainTrialNetwork.ID)
 }
 
 // usesWireGuard reports whether the node sends by WireGuard, or tries it. Its keys stay when encryption is turned off.
@@ -102,7 +121,11 @@ func (f Firewall) tracedFindings(ctx context.Context, n *doctor.Node, host trace
 		protocol string
 		port     int
 	}
-	ports := []port{{spec.UDP, n.Self.Cluster.DataPathPort}, {spec.TCP, n.Self.ControlPort}, {spec.TCP, n.Self.GossipPort}, {spec.UDP, n.Self.GossipPort}}
+	var ports []port
+	if sendsPlain(v) {
+		ports = append(ports, port{spec.UDP, n.Self.Cluster.DataPathPort})
+	}
+	ports = append(ports, port{spec.TCP, n.Self.ControlPort}, port{spec.TCP, n.Self.GossipPort}, port{spec.UDP, n.Self.GossipPort})
 	if f.usesWireGuard(n) {
 		ports = append(ports, port{spec.UDP, f.EncryptionPort}, port{spec.UDP, f.EncryptionPort + 1})
 	}

@@ -2,14 +2,13 @@ package checks
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/feature/trace"
-	"github.com/shoalnet/shoal/internal/kernel/reserved"
 	"github.com/shoalnet/shoal/internal/node/doctor"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -40,8 +39,13 @@ func tunnelFindings(ctx context.Context, tracer trace.Walker, v *spec.View, port
 		if err != nil || causeof.Trace(r).Code != cause.HostFirewall {
 			return nil // one node stands for all
 		}
-		return []doctor.Finding{blockedPort(port, "packets of encrypted networks don't arrive after WireGuard has decrypted them: "+r.GetReason(),
-			fmt.Sprintf("accept %d/udp from any address on the interfaces %s0, %[2]s1 and %s", port, reserved.DevWireGuard, reserved.DevESP))}
+		message := "packets of encrypted networks don't arrive after WireGuard has decrypted them: " + r.GetReason()
+		return []doctor.Finding{blockedInside(port, message, r.GetHint())}
 	}
 	return nil
+}
+
+// blockedInside returns the warning that the host keeps decrypted packets from VXLAN's port.
+func blockedInside(port int, message, hint string) doctor.Finding {
+	return doctor.Warn(message, hint).Because(cause.PortBlocked, cause.Port, strconv.Itoa(port), cause.Encrypted, "true")
 }

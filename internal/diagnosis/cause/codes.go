@@ -51,7 +51,7 @@ const (
 	Overloaded      = "overloaded"       // Nodes to which tasks send too much; none: this node gets too much
 	TCPStalls       = "tcp-stalls"       // Node, Nodes: TCP fails between them, while echoes pass
 	BadOffload      = "bad-offload"      // Node: its card spoils offloaded packets
-	PortBlocked     = "port-blocked"     // Port
+	PortBlocked     = "port-blocked"     // Port, Encrypted
 	Alone           = "alone"            // no other node responds
 	SetupFailed     = "setup-failed"     // Detail: the plane
 	ConnectionsFail = "connections-fail" // Node that saw them last, Nodes that they left for, Detail: their ends. Also of traces

@@ -39,6 +39,9 @@ func (f found) explains(effect found) bool {
 	case cause.Alone:
 		return is(cause.NoQuorum, cause.ManagersDown, cause.PathBlocked, cause.TunnelsSilent)
 	case cause.PortBlocked:
+		if f.why.Arg(cause.Encrypted) != "" { // such paths name a port of WireGuard
+			return is(cause.PathBlocked) && effect.why.Arg(cause.Encrypted) != ""
+		}
 		return is(cause.PathBlocked, cause.GossipBlocked, cause.ManagersBlocked, cause.TunnelsSilent) &&
 			effect.why.Arg(cause.Port) == f.why.Arg(cause.Port)
 	case cause.NoWay:

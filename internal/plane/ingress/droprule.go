@@ -13,6 +13,9 @@ import (
 // BeforeAdvice stands between the cause and what to do, in a text about a firewall.
 const BeforeAdvice = "; to mend it, "
 
+// NoRuleForVXLAN ends the cause in the text about an input chain that probably drops VXLAN.
+const NoRuleForVXLAN = "drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one"
+
 // A DropRule is an nftables rule of the host, not of Shoal, that drops packets of a port.
 type DropRule struct {
 	Table  string // with its family, like "inet filter"
@@ -59,4 +62,9 @@ func (r DropRule) Advice(nodes []netip.Addr, encrypted bool) string {
 		advice += "; " + fwrule.ManyAddrs + " are the nodes' addresses or subnets, with commas between them"
 	}
 	return advice
+}
+
+// AdviceInside is Advice for VXLAN's port in a cluster that uses it only inside of WireGuard.
+func (r DropRule) AdviceInside() string {
+	return fwrule.Place{Tool: r.Tool, Table: r.Table, Chain: r.Chain, Handle: r.Handle, Position: r.Position}.AdviseInside(r.Port, r.Outgoing)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/internal/kernel/fwrule"
 	"github.com/shoalnet/shoal/overlay"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -153,7 +153,7 @@ func (p *proof) explain(v *spec.View, silent []spec.Peer) error {
 		}
 	}
 	ports := fmt.Sprintf("%d/udp and %d/udp", p.cfg.EncryptionPort, p.cfg.EncryptionPort+1)
-	inside := fmt.Sprintf("%d/udp on the interfaces %s0 and %[2]s1", v.Underlay.VXLANPort, reserved.DevWireGuard)
+	inside := fmt.Sprintf("%d/udp on the interfaces %s", v.Underlay.VXLANPort, fwrule.EncryptedDevices)
 	switch {
 	case p.passed:
 		return fmt.Errorf("no encrypted answer from %s: run 'shoal doctor' there, and check that %s are open", few(all), ports)

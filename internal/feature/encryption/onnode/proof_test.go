@@ -64,7 +64,7 @@ func TestProve(t *testing.T) {
 		"one is older":    {answers: []int{2}, third: func(n *spec.Node) { n.Level-- }, within: 50 * time.Millisecond},
 		"one is broken":   {answers: []int{2}, warning: "no encrypted answer from node3:", within: 2 * proofGrace},
 		"ports closed":    {unheard: unheard, fault: "open 7947/udp and 7948/udp", within: 2 * proofTime},
-		"dropped inside":  {fault: "accept 4789/udp on the interfaces shw0 and shw1", within: 2 * proofTime},
+		"dropped inside":  {fault: "accept 4789/udp on the interfaces shw0, shw1 and shwx", within: 2 * proofTime},
 		"gossip's closed": {noGossip: true, fault: "open 7946/tcp, 7946/udp", within: 2 * proofTime},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"cmp"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -20,6 +21,9 @@ func (w *walk) acceptHint(point string, d nft.Decision, p *nft.Packet) string {
 	if point == reserved.Output && w.at.Netns == "" && strings.HasPrefix(p.OIF, reserved.DevEgress) {
 		return "accept the node's packets to Shoal's interfaces with '" + d.Before.Accept(fwrule.Match{Out: reserved.DevEgress}) +
 			"', and in your firewall's configuration"
+	}
+	if dev := cmp.Or(p.IIF, p.OIF); w.at.Netns == "" && strings.HasPrefix(dev, reserved.DevWireGuard) {
+		return d.Before.AdviseInside(int(p.Dst().Port()), p.IIF == "")
 	}
 	m := fwrule.Match{From: []netip.Addr{p.Src().Addr()}, To: []netip.Addr{p.Dst().Addr()}, Protocol: strconv.Itoa(int(p.Proto())), Port: int(p.Dst().Port())}
 	if p.Reply {

@@ -52,7 +52,7 @@ func blocked() ([]string, error) {
 			case ch.At() == reserved.Forward && in.forwards(t.Family):
 				out = append(out, f().forwardFaults(name)...)
 			case ch.At() == reserved.Input && in.carries(t.Family):
-				out = append(out, f().inputFaults(name, in.mesh)...)
+				out = append(out, f().inputFaults(name, in)...)
 			}
 		}
 	}
@@ -68,6 +68,7 @@ func blocked() ([]string, error) {
 type use struct {
 	under6   bool // the nodes reach each other over IPv6
 	mesh     bool // the nodes reach each other through its device
+	encrypts bool // some networks are encrypted
 	forward6 bool // tasks have IPv6 to the outside
 }
 
@@ -92,13 +93,15 @@ func foreignTables() ([]*nft.Table, use, error) {
 		peers := t.Sets[reserved.SetPeers]
 		u.under6 = u.under6 || strings.HasSuffix(t.Name, reserved.TableMembers) && peers != nil && peers.KeyLen == 16
 		u.mesh = u.mesh || strings.HasSuffix(t.Name, reserved.TableMesh)
+		u.encrypts = u.encrypts || strings.HasSuffix(t.Name, reserved.TableEncrypted)
 		u.forward6 = u.forward6 || strings.HasSuffix(t.Name, reserved.TableEgress6)
 		return true
 	}), u, err
 }
 
 // inputFaults reports a chain of the input hook that has no rule for VXLAN, or for the mesh.
-func (f *firewall) inputFaults(chain string, mesh bool) []string {
+func (f *firewall) inputFaults(chain string, u use) []string {
+	mesh := u.mesh
 	at, refuses := f.chains[chain].refusal()
 	if !refuses || f.has(func(r foreignRule) bool { return r.vxlan || mesh && r.mesh }) {
 		return nil
@@ -113,8 +116,12 @@ func (f *firewall) inputFaults(chain string, mesh bool) []string {
 		return []string{fmt.Sprintf("%s, chain %s drops what no rule accepts, and no rule accepts device %s, so other nodes don't reach this one",
 			f.name, chain, reserved.DevMesh) + ingress.BeforeAdvice + "accept it with '" + command + "', and keep that in your firewall's configuration"}
 	}
-	return []string{fmt.Sprintf("%s, chain %s drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one", f.name, chain) +
-		ingress.BeforeAdvice + "accept 4789/udp (--data-path-port), the control port and the gossip port there, only from the nodes' addresses"}
+	advice := "accept 4789/udp (--data-path-port), the control port and the gossip port there, only from the nodes' addresses"
+	if u.encrypts {
+		advice = "accept 4789/udp (--data-path-port) on the interfaces " + fwrule.EncryptedDevices +
+			", and only from the nodes' addresses the control port, the gossip port and 7947-7948/udp (--encryption-port)"
+	}
+	return []string{fmt.Sprintf("%s, chain %s %s", f.name, chain, ingress.NoRuleForVXLAN) + ingress.BeforeAdvice + advice}
 }
 
 // forwardFaults reports a chain of the forward hook that drops Shoal's packets, or accepts them too early.
