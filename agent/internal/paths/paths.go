@@ -52,6 +52,12 @@ const (
 	pathLate    = 250 * time.Millisecond // of this process: what it could not hear meanwhile says nothing
 )
 
+// See pathPeer.expire. A limit that doesn't help ends before pathFarAfter probes.
+const (
+	pathNear     = 300 * time.Millisecond
+	pathFarAfter = 30
+)
+
 // meshMisses takes the place of pathMisses where the mesh is between two nodes. Its way may lose packets, or be under
 // repair. Gossip takes the same way, so it keeps new connections from a silent node meanwhile.
 const meshMisses = int(distance.Down / pathWait)
@@ -92,7 +98,8 @@ type pathPeer struct {
 	awaiting   bool
 	late       bool // while awaiting, an answer came to an earlier probe
 	misses     int  // in a row
-	overdue    int  // probes in a row that were missed, or whose answers take a second
+	overdue    int  // probes in a row that were missed, or have waited in a queue
+	far        bool // see expire
 	limit      int  // of these, for the path to be dead
 	rest       time.Duration
 	good       int // answers in a row
@@ -102,6 +109,15 @@ type pathPeer struct {
 	sure       time.Time // when it had been dark for long enough to tell the leader; zero: not yet
 	answered   bool      // ever
 	unmeasured bool      // it was not asked yet
+}
+
+// expire counts a probe that has no answer after pathWait. On a far path, such as a satellite's, answers may take twice
+// as long. A path is far if they stay that late although its tasks were limited, until one comes within pathNear.
+func (x *pathPeer) expire() {
+	x.overdue++
+	if oneBehind := x.late && x.heard == x.seq-1; oneBehind && (x.far || x.overdue > pathFarAfter) {
+		x.overdue, x.far = 0, true
+	}
 }
 
 func newPaths() *paths { return &paths{peers: map[string]*pathPeer{}, outcome: func(int, int) {}} }
@@ -240,10 +256,7 @@ func (p *paths) tick(now time.Time) (out []probe, changed bool) {
 		expired := x.awaiting && now.Sub(x.sent) >= pathWait
 		if expired {
 			x.awaiting = false
-			x.overdue++
-			if x.late && x.heard == x.seq-1 { // answers take under twice pathWait, which harms no node
-				x.overdue = 0
-			}
+			x.expire()
 			p.outcome(x.number, x.overdue)
 			if x.late {
 				// The way is slow, and not dead.
@@ -330,7 +343,7 @@ func (p *paths) answer(from netip.Addr, seq uint16, now time.Time) (changed bool
 		}
 		x.heard, x.answered = seq, true
 		if seq == x.seq && x.awaiting {
-			x.overdue = 0
+			x.overdue, x.far = 0, x.far && now.Sub(x.sent) > pathNear
 			p.outcome(x.number, 0)
 		}
 		if seq == x.seq {

@@ -158,18 +158,26 @@ func TestPathsUnderLoad(t *testing.T) {
 	}
 }
 
-// TestOverdueProbes: a satellite or a busy machine is no reason to limit tasks, but a longer queue is.
+// TestOverdueProbes: a queue is a reason to limit tasks, but a satellite isn't.
 func TestOverdueProbes(t *testing.T) {
-	for _, nodes := range []int{3, 100} {
-		for rtt, overdue := range map[time.Duration]bool{600 * time.Millisecond: false, 900 * time.Millisecond: false, 1200 * time.Millisecond: true} {
-			s, last := newPathSim(t, nodes), map[int]int{}
-			s.rtt = rtt
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		first, then time.Duration
+		overdue     bool
+	}{
+		"a satellite":            {600 * ms, 900 * ms, false},
+		"a queue":                {ms, 600 * ms, true},
+		"a queue at a satellite": {600 * ms, 1200 * ms, true},
+	} {
+		for _, nodes := range []int{3, 100} {
+			s, longest := newPathSim(t, nodes), 0
+			s.rtt = c.first
+			s.run(20*time.Second, pathTick)
+			s.rtt = c.then
+			s.p.outcome = func(_, count int) { longest = max(longest, count) }
 			s.run(10*time.Second, pathTick)
-			longest := 0
-			s.p.outcome = func(number, count int) { last[number], longest = count, max(longest, count) }
-			s.run(time.Minute, pathTick)
-			if len(last) != nodes || (longest > 0) != overdue {
-				t.Errorf("%d nodes at %s: %d have an outcome, and %d probes in a row were overdue", nodes, rtt, len(last), longest)
+			if c.overdue != (longest >= pathMisses) {
+				t.Errorf("%s, %d nodes: %d probes in a row were overdue", name, nodes, longest)
 			}
 		}
 	}
