@@ -44,7 +44,7 @@ var Accepted = []Known{
 	{
 		What:    "connecting a stopped container to its network again gives it the new aliases",
 		Why:     "Docker 20.10 drops them silently",
-		pattern: match(`\.Aliases\.0\|<container\d+>\|also$`),
+		pattern: match(`\.Aliases\.0\|(<container\d+>)?\|also$`),
 	},
 	{
 		What: "a container can't be created on a network that doesn't exist, or be connected to one; if a stopped " +
