@@ -255,7 +255,7 @@ func (w *world) up(ctx context.Context) error {
 	defer cancel()
 	l, err := lab.Up(uctx, lab.Options{Name: w.o.Name, Dir: dir, Nodes: w.o.Nodes, Managers: 3, Binary: filepath.Join(w.o.Bin, "shoal"), DataPath: w.o.DataPath,
 		Containers: len(w.o.LeaderFaults) == 0, Mesh: w.o.Mesh, Sites: w.o.sites(), Cards: lab.CardsVirtio, Public: w.o.Mesh,
-		DiskBytes: ownDisks, Unencrypted: true}) // its commands turn encryption on
+		DiskBytes: ownDisks, Unencrypted: w.o.startsPlain()})
 	if err != nil {
 		w.unmount()
 		_ = os.RemoveAll(dir)
@@ -263,6 +263,8 @@ func (w *world) up(ctx context.Context) error {
 	}
 	w.lab = l
 	w.model = newModel(w.o.Nodes)
+	w.model.encryptsAll = !w.o.Mesh && !w.o.startsPlain()
+	w.model.encrypts = w.model.encryptsAll
 	w.saySites()
 	return nil
 }

@@ -7,6 +7,12 @@ import (
 
 // This file encrypts some networks from their start, and others later. It also turns encryption off again.
 
+// pathPorts are the UDP ports of tasks' traffic between nodes, plain and encrypted.
+const pathPorts = "{ 4789, 7947, 7948 }"
+
+// startsPlain reports whether the cluster is created with --encrypt=false. Two of three seeds have the default.
+func (o Options) startsPlain() bool { return o.Seed%3 == 0 }
+
 // encrypted returns the option of a new network, if it is to be encrypted. It leaves the seed's choices alone.
 func (w *world) encrypted() []string {
 	if w.model.next%3 == 1 {
@@ -25,10 +31,15 @@ func (w *world) netEncrypt(ctx context.Context) {
 	w.shoal(ctx, "net", "update", "-d", "--opt", "encrypted", name)
 }
 
-// netDecrypt turns encryption off in the same way. The mesh would refuse that.
+// netDecrypt turns encryption off in the same way, first for the cluster. The mesh would refuse that.
 func (w *world) netDecrypt(ctx context.Context) {
 	if w.o.Mesh || !w.model.encrypts {
 		w.netEncrypt(ctx)
+		return
+	}
+	if w.model.encryptsAll {
+		w.model.encryptsAll, w.model.encrypts = false, false
+		w.shoal(ctx, "cluster", "update", "-d", "--encrypt=false")
 		return
 	}
 	name := pick(w, append(w.model.usable(), "default"))
@@ -47,4 +58,10 @@ func checkEncrypted(l lists) error {
 		}
 	}
 	return nil
+}
+
+// dropPath returns the rule that drops the tasks' traffic from one node to another, whatever its cipher is.
+func dropPath(from, to string) string {
+	rule := fmt.Sprintf("add rule bridge path forward iifname %s oifname %s ", from, to)
+	return rule + "udp dport " + pathPorts + " drop; " + rule + "meta l4proto esp drop"
 }

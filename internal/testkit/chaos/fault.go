@@ -508,9 +508,7 @@ func (w *world) dataPath(ctx context.Context) (*fault, error) {
 	}
 	a := pick(w, ns)
 	b := pick(w, slices.DeleteFunc(ns, func(n string) bool { return n == a }))
-	w.say("  fault: 4789/udp is dropped between %s and %s", a, b)
-	heal, err := w.onTheWay(ctx, "path",
-		fmt.Sprintf("add rule bridge path forward iifname %s oifname %s udp dport 4789 drop", a, b),
-		fmt.Sprintf("add rule bridge path forward iifname %s oifname %s udp dport 4789 drop", b, a))
+	w.say("  fault: the UDP ports %s are dropped between %s and %s", pathPorts, a, b)
+	heal, err := w.onTheWay(ctx, "path", dropPath(a, b), dropPath(b, a))
 	return &fault{nodes: []string{a, b}, heal: heal}, err
 }

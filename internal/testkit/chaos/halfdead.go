@@ -15,8 +15,8 @@ import (
 
 // This file has the faults that leave a machine half working.
 
-// nodePorts are the ports of the control API, of gossip and of VXLAN.
-var nodePorts = []uint16{2377, 7946, 4789}
+// nodePorts are the ports of the control API, of gossip, of VXLAN and of WireGuard's first keys.
+var nodePorts = []uint16{2377, 7946, 4789, 7948}
 
 // copiedBy is what a copy's address differs by from the original's, if it has its own.
 const copiedBy = 32

@@ -10,7 +10,8 @@ import (
 // it open, as errors may that say so, the object is doubtful until the next quiet
 // point, when what is found is taken as the truth: either is right.
 type model struct {
-	encrypts bool // the last command for the default network has turned encryption on
+	encrypts    bool // the last command for the default network has turned encryption on
+	encryptsAll bool // the cluster still has its first setting, which encrypts
 
 	nets  map[string]*network
 	svcs  map[string]*service

@@ -47,20 +47,12 @@ var obstacles = []obstacle{
 }
 
 func (w *world) blockVXLAN(ctx context.Context, a, b string) ([]route, func(context.Context) error, error) {
-	nets, err := list[netInfo](ctx, w, w.caughtUp, "net", "ls")
-	if err != nil {
-		return nil, nil, err
-	}
-	across := fails
-	if slices.ContainsFunc(nets, func(n netInfo) bool { return n.Name == "default" && n.Encrypted }) {
-		across = works // its packets use WireGuard's ports
-	}
-	w.say("  4789/udp is dropped from %s to %s", a, b)
+	w.say("  the UDP ports %s are dropped from %s to %s", pathPorts, a, b)
 	third := pick(w, slices.DeleteFunc(sorted(w.model.nodes), func(n string) bool { return n == a || n == b }))
-	undo, err := w.onTheWay(ctx, "path", fmt.Sprintf("add rule bridge path forward iifname %s oifname %s udp dport 4789 drop", a, b))
+	undo, err := w.onTheWay(ctx, "path", dropPath(a, b))
 	return []route{
-		{from: a, to: w.client(b), port: 80, want: across},
-		{from: b, to: w.client(a), port: 80, want: across}, // the answers are dropped
+		{from: a, to: w.client(b), port: 80, want: fails},
+		{from: b, to: w.client(a), port: 80, want: fails}, // the answers are dropped
 		{from: a, to: w.client(third), port: 80, want: works},
 	}, undo, err
 }
