@@ -190,3 +190,15 @@ func TestFloodOfALine(t *testing.T) {
 	o.rate = 1000
 	o.withstands("a slow line", 1200, o.slowLine())
 }
+
+// TestFloodOverESP: the limit also holds on the xfrm device, and while lost probes change the pair's cipher.
+func TestFloodOverESP(t *testing.T) {
+	if !inVM {
+		t.Skip("needs ESP: runs in the guest")
+	}
+	o := newOverload(t, "floodesp", lab.Options{})
+	o.awaitWay("node1", "node1", "node2", "esp", "")
+	o.rate = 300
+	o.withstands("a slow line", 1200, o.slowLine())
+	o.awaitWay("node1", "node1", "node2", "esp", "")
+}
