@@ -90,7 +90,7 @@ func TestAgentsStayCalm(t *testing.T) {
 	const silentRegistry = silentAddr + ":5000"
 	image := web(t, "amd64", "one").archive(t, "web:1")
 	engine, calls := brokenEngine(t)
-	s := own(t, "calm", lab.Options{Unencrypted: true, Nodes: 3, Managers: 2, Containers: true,
+	s := own(t, "calm", lab.Options{Nodes: 3, Managers: 2, Containers: true,
 		AgentArgs: []string{"--docker-engine", "unix://" + engine.Addr().String(), "--insecure-registry", silentRegistry, "--insecure-registry", dead}})
 	t.Cleanup(func() {
 		for _, n := range s.Nodes() {

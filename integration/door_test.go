@@ -32,7 +32,7 @@ func status(c *http.Client, url string) int {
 // TestRoutesBesideAnotherProxy binds routes to an address while a service has the same ports, and protects them.
 func TestRoutesBesideAnotherProxy(t *testing.T) {
 	long(t)
-	s := own(t, "beside", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, IP: lab.Dual})
+	s := own(t, "beside", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual})
 	s.ok("node1", "shoal net create --policy deny app")
 	s.ok("node1", "shoal net create open")
 	s.ok("node1", "shoal address create public %s %s", held4, held6)
@@ -85,7 +85,7 @@ func TestRoutesBesideAnotherProxy(t *testing.T) {
 // TestTrafficMovesWhenItsPlaceIsReady changes what runs behind a route, under requests that take long.
 func TestTrafficMovesWhenItsPlaceIsReady(t *testing.T) {
 	long(t)
-	s := own(t, "moves", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1})
+	s := own(t, "moves", lab.Options{Nodes: 2, Managers: 1})
 	s.ok("node1", "shoal net create --policy deny app")
 	s.ok("node1", "shoal address create public %s", held4)
 	s.ok("node1", "shoal address move public node2")
@@ -208,7 +208,7 @@ func TestFailoverOnRealSwitches(t *testing.T) {
 // TestPublicLinkWithItsOwnRouter follows doctor's advice on a node that routes by source.
 func TestPublicLinkWithItsOwnRouter(t *testing.T) {
 	long(t)
-	s := own(t, "ownlink", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1})
+	s := own(t, "ownlink", lab.Options{Nodes: 2, Managers: 1})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --publish 8080:80")
 	// The client is behind the node's second router. The lab's own router doesn't know it.

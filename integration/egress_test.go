@@ -81,7 +81,7 @@ func (p *partner) hears(path, from string) {
 	})
 }
 
-var egressLab = lab.Options{Unencrypted: true, Nodes: 3, Managers: 1, IP: lab.Dual, AgentArgs: []string{"--fast-path=auto"}}
+var egressLab = lab.Options{Nodes: 3, Managers: 1, IP: lab.Dual, AgentArgs: []string{"--fast-path=auto"}}
 
 // withEgress starts the service mail on node3. It calls the partner from an address that node2 holds.
 func (s site) withEgress() *partner {

@@ -94,7 +94,7 @@ func (f *fourWays) seesPackets() {
 // TestEvidence: trace sends first packets, follows live connections, and knows those that have failed.
 func TestEvidence(t *testing.T) {
 	t.Parallel()
-	f := newFourWays(own(t, "itseen", lab.Options{Unencrypted: true, Nodes: 2}), "")
+	f := newFourWays(own(t, "itseen", lab.Options{Unencrypted: true, Nodes: 2}))
 	f.seesPackets()
 	f.traces(f.ways[0], 1, "^no connection from client to web:80 has come within 1s", "--live", "--timeout", "1s")
 	f.ok("node1", "shoal svc scale web=3")

@@ -128,7 +128,7 @@ func TestPlantedCauses(t *testing.T) {
 				defer func() { <-labs }()
 				t.Run(strings.TrimSuffix(filepath.Base(file), ".txt")+"-"+c.name, func(t *testing.T) {
 					o := lab.Options{Unencrypted: true, Nodes: 2, Cards: lab.CardsVeth}
-					f := newFourWays(own(t, fmt.Sprintf("itp%d%02d", i, j), o), "")
+					f := newFourWays(own(t, fmt.Sprintf("itp%d%02d", i, j), o))
 					if busy {
 						f.keepBusy()
 						time.Sleep(12 * time.Second) // the taps have tried twice, and rest for longer

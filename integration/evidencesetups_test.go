@@ -18,17 +18,14 @@ import (
 // TestEvidenceInSetUps repeats TestEvidence with the other ways between nodes.
 func TestEvidenceInSetUps(t *testing.T) {
 	long(t)
-	for name, setUp := range map[string]struct {
-		lab     lab.Options
-		network string
-	}{
-		"encrypted": {lab: lab.Options{Unencrypted: true}, network: "--opt encrypted"},
-		"mesh":      {lab: lab.Options{Mesh: true}},
-		"slow":      {lab: lab.Options{Unencrypted: true, AgentArgs: []string{"--fast-path", "off"}}},
+	for name, options := range map[string]lab.Options{
+		"encrypted": {},
+		"mesh":      {Mesh: true},
+		"slow":      {Unencrypted: true, AgentArgs: []string{"--fast-path", "off"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			setUp.lab.Nodes = 2
-			newFourWays(own(t, "itseen"+name[:1], setUp.lab), setUp.network).seesPackets()
+			options.Nodes = 2
+			newFourWays(own(t, "itseen"+name[:1], options)).seesPackets()
 		})
 	}
 }
@@ -54,7 +51,7 @@ func (f *fourWays) warnsOf(w userWay, pattern string) {
 func TestEvidenceWithoutEBPF(t *testing.T) {
 	long(t)
 	t.Setenv("SHOAL_BIN", bin)
-	f := newFourWays(own(t, "itblind", lab.Options{Unencrypted: true, Nodes: 2, Binary: repo + "/integration/testdata/nobpf/shoal"}), "")
+	f := newFourWays(own(t, "itblind", lab.Options{Nodes: 2, Binary: repo + "/integration/testdata/nobpf/shoal"}))
 	f.matches("node1", `(?s)^reaches web.1 at node2 \[seen\].*note: node1 can't see where a packet is dropped.*may not load eBPF`, "shoal trace client web:80")
 	f.traces(f.ways[1], 1, "can't wait for a connection: node. can't see", "--live")
 	f.sh("node1 ip neigh replace $OUT lladdr 02:00:00:00:00:77 dev eth0")
@@ -66,7 +63,7 @@ func TestEvidenceWithoutEBPF(t *testing.T) {
 // TestEvidenceUnderFlood: a flood of dropped packets neither grows the agent, nor hides a fault, nor causes a warning.
 func TestEvidenceUnderFlood(t *testing.T) {
 	long(t)
-	f := newFourWays(own(t, "itflooded", lab.Options{Unencrypted: true, Nodes: 2, Cards: lab.CardsVeth}), "")
+	f := newFourWays(own(t, "itflooded", lab.Options{Nodes: 2, Cards: lab.CardsVeth}))
 	f.sh("node1 nft 'add table ip y; add chain ip y c { type filter hook prerouting priority -300; }; add rule ip y c ip saddr 198.18.0.0/15 drop'")
 	var raw *net.IPConn
 	f.must(nl.Do(f.spaces["out"], func() (err error) {
@@ -106,7 +103,7 @@ func TestNoWarningOfNoise(t *testing.T) {
 	for _, nodes := range []string{"quiet", "busy"} {
 		t.Run(nodes, func(t *testing.T) {
 			t.Parallel()
-			f := newFourWays(own(t, "itnoise"+nodes[:1], lab.Options{Unencrypted: true, Nodes: 2, Cards: lab.CardsCloud}), "")
+			f := newFourWays(own(t, "itnoise"+nodes[:1], lab.Options{Unencrypted: true, Nodes: 2, Cards: lab.CardsCloud}))
 			if nodes == "busy" {
 				f.keepBusy()
 			}

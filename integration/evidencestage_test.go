@@ -30,9 +30,9 @@ type fourWays struct {
 // userWay is a request, and the arguments of its trace.
 type userWay struct{ name, from, url, source, destination string }
 
-func newFourWays(s site, networkFlags string) *fourWays {
+func newFourWays(s site) *fourWays {
 	s.Helper()
-	s.ok("node1", "shoal net create %s app", networkFlags)
+	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app --constraint node.name==node2 -p 8080:80 --route http://web.test:80")
 	s.ok("node1", "shoal run -d --name client --node node1 --network app -- sleep 1d")
 	node1 := s.addrOf("node1")

@@ -31,7 +31,7 @@ func (s site) followFirewallAdvice(node string) {
 func TestFirewallAdvice(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "itadv", lab.Options{Unencrypted: true, Nodes: 1, IP: lab.Dual})
+	s := own(t, "itadv", lab.Options{Nodes: 1, IP: lab.Dual})
 	s.ok("node1", "shoal net create --subnet 10.77.0.0/24 --subnet fd77::/64 app")
 	s.whoami("web", 1, "--network app -p 8080:80")
 	defer s.outside("8099")()

@@ -56,7 +56,7 @@ func externalQuery(i int) *mdns.Msg {
 func TestBurstBehindSilentResolvers(t *testing.T) {
 	long(t)
 	const names, silentToo = 3000, "172.30.0.252"
-	s := own(t, "burst", lab.Options{Unencrypted: true, Nodes: 1})
+	s := own(t, "burst", lab.Options{Nodes: 1})
 	s.silence(silentAddr)
 	s.silence(silentToo)
 	good := exec.Command("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file", "--no-resolv", "--no-hosts",

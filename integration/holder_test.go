@@ -26,7 +26,7 @@ const (
 // holderLab returns a lab with both families, and a service with a replica on each node.
 func holderLab(t *testing.T, name string, o lab.Options) site {
 	t.Helper()
-	o.IP, o.Unencrypted = lab.Dual, true
+	o.IP = lab.Dual
 	s := own(t, name, o)
 	s.publishOnEachNode()
 	return s
@@ -223,7 +223,7 @@ func TestAddressUnderFaults(t *testing.T) {
 			drop("meta l4proto { tcp, udp } th dport 7946")
 			s.must(s.Partition([]string{h}, s.besides(h)))
 		}, func() { s.must(s.Heal()); s.soleHolder(h); mend() }, false},
-		{"no VXLAN", func() { drop("iifname " + h + " udp dport 4789") }, mend, true},
+		{"no VXLAN", func() { drop("iifname " + h + " udp dport { 4789, 7947, 7948 }") }, mend, true},
 		{"stopped agent", func() { signal(syscall.SIGSTOP) }, func() { signal(syscall.SIGCONT) }, true},
 	} {
 		t.Log(fault.name)
@@ -278,7 +278,7 @@ func TestAddressOfAForeignMachine(t *testing.T) {
 func TestAddressFollowsReplicas(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "follows", lab.Options{Unencrypted: true, IP: lab.Dual})
+	s := own(t, "follows", lab.Options{IP: lab.Dual})
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal address create public %s %s", held4, held6)
 	first := s.soleHolder()
@@ -332,7 +332,7 @@ nsenter --net=/run/netns/shoal-%[3]s-underlay ip route replace $2 via 172.30.0.$
 func TestAddressKeepsConnectionsOfAFormerHolder(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "former", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1})
+	s := own(t, "former", lab.Options{Nodes: 3, Managers: 1})
 	s.ok("node1", "shoal svc create --name web --mode global --publish 9000:9000 -- %s/whoami", bin)
 	s.ok("node1", "shoal address create public %s", held4)
 	s.ok("node1", "shoal address move public node2")
@@ -383,7 +383,7 @@ nsenter --net=/run/netns/shoal-%s-underlay nft "table ip cloud; delete table ip 
 	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s := own(t, "cloud", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, AgentArgs: []string{"--address-command", program}})
+	s := own(t, "cloud", lab.Options{Nodes: 2, Managers: 1, AgentArgs: []string{"--address-command", program}})
 	s.outsideOK("ip route add %s dev br0", addr)
 	s.ok("node1", "shoal address create --announce command --command-timeout 1m public %s", addr)
 	s.ok("node1", "shoal address move public node1")
@@ -415,7 +415,7 @@ cd %s; flock move sh -c "grep -lx $1 node? | xargs rm -f; echo $1 > $SHOAL_NODE_
 	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	s := own(t, "oneip", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, AgentArgs: []string{"--address-command", program}})
+	s := own(t, "oneip", lab.Options{Nodes: 2, Managers: 1, AgentArgs: []string{"--address-command", program}})
 	// arrive waits until the provider sends these addresses to the nodes, in any order.
 	arrive := func(want ...string) {
 		t.Helper()

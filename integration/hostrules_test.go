@@ -106,7 +106,7 @@ func TestOutputChain(t *testing.T) {
 func TestTwoAgents(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := own(t, "ta", lab.Options{Unencrypted: true, Nodes: 1})
+	s := own(t, "ta", lab.Options{Nodes: 1})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 1, "--network app -p 8080:80")
 	const list = "sh -c 'ip -o link | cut -d: -f1,2; ip route'"

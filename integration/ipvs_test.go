@@ -25,7 +25,7 @@ func TestIPVSUnderLoad(t *testing.T) {
 		t.Skip("needs the guest's kernel: runs in the guest")
 	}
 	// With the whole fast path, sockets would balance.
-	s := own(t, "ipvs", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=network"}})
+	s := own(t, "ipvs", lab.Options{Nodes: 3, Managers: 1, AgentArgs: []string{"--fast-path=network"}})
 	s.ok("node1", "shoal net create app")
 	// Only one port: in the guest, whoami opens its ports further apart than the 100 ms of docs/guides/services.md.
 	s.ok("node1", "shoal svc create --name web --replicas 2 --network app -p 8080:80 --update-monitor 1s -- "+

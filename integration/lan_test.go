@@ -106,7 +106,7 @@ func (s office) part(name string, run func(office)) {
 
 func TestLAN(t *testing.T) {
 	t.Parallel()
-	s := office{own(t, "lan", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1, IP: lab.Dual})}
+	s := office{own(t, "lan", lab.Options{Nodes: 3, Managers: 1, IP: lab.Dual})}
 	s.ok("node1", "shoal net create --driver macvlan --opt parent=eth0 %s lan", lanFlags)
 	s.ok("node1", "shoal net create app")
 	s.part("replicas", office.replicas)
@@ -272,7 +272,7 @@ func (s office) secondLAN(names map[string]string) {
 func TestLANFromConfigs(t *testing.T) {
 	long(t)
 	needContainers(t, "docker")
-	s := office{own(t, "lancfg", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1})}
+	s := office{own(t, "lancfg", lab.Options{Nodes: 3, Managers: 1})}
 	s.secondLAN(map[string]string{"node2": "ens18", "node3": "enp3s0"})
 	s.ip(s.outsideNetns(), "addr add 192.0.2.1/24 dev br1")
 	const config = "network create --config-only --subnet 192.0.2.0/24 --gateway 192.0.2.1 -o parent=%s --ip-range %s cfg"
@@ -337,7 +337,7 @@ func TestLANInGuest(t *testing.T) {
 	if !inVM {
 		t.Skip("needs the guest's kernel: runs in the guest")
 	}
-	s := office{own(t, "lanvm", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1, IP: lab.Dual})}
+	s := office{own(t, "lanvm", lab.Options{Nodes: 3, Managers: 1, IP: lab.Dual})}
 	s.ok("node1", "shoal net create app")
 	s.ok("node1", "shoal net create --driver ipvlan %s lan", lanFlags)
 	s.part("ipvlan replicas", office.replicas)

@@ -22,7 +22,7 @@ import (
 // TestLANAtHome has what programs for homes need of a LAN beside their overlay.
 func TestLANAtHome(t *testing.T) {
 	long(t)
-	s := office{own(t, "lanhome", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, IP: lab.Dual})}
+	s := office{own(t, "lanhome", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual})}
 	s.ok("node1", "shoal net create --driver macvlan --ipv6 --subnet 172.30.0.0/24 --gateway 172.30.0.254 --ip-range 172.30.0.0/29 lan")
 	s.ok("node1", "shoal net create --opt multicast --ipv6 app")
 	s.part("UDP", office.publishedUDP)

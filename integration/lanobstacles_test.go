@@ -16,7 +16,7 @@ import (
 // TestLANObstacles has a LAN's router, a VPN and a hypervisor decide who reaches a task.
 func TestLANObstacles(t *testing.T) {
 	long(t)
-	s := office{own(t, "lanobst", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, IP: lab.Dual})}
+	s := office{own(t, "lanobst", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual})}
 	s.ok("node1", "shoal net create --driver macvlan %s lan", lanFlags)
 	s.whoami("hole", 1, "--network lan --ip lan=172.30.0.200 --constraint node.name==node1")
 	s.part("a VPN", office.vpnOnNode)

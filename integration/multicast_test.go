@@ -286,7 +286,7 @@ func (s casting) guards() {
 func TestAvahi(t *testing.T) {
 	long(t)
 	t.Parallel()
-	s := casting{own(t, "avahi", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1})}
+	s := casting{own(t, "avahi", lab.Options{Nodes: 2, Managers: 1})}
 	s.ok("node1", "shoal net create --opt multicast --subnet 10.9.0.0/24 --subnet fd00:9::/64 app")
 	s.ok("node1", "shoal run -d --name printer --node node1 --network app -- sleep 1d")
 	s.ok("node1", "shoal run -d --name laptop --node node2 --network app -- sleep 1d")

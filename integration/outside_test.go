@@ -150,7 +150,7 @@ func (s beyond) losesNothing(fn func()) {
 // TestBackendsOutside gives Redis servers outside of the cluster a virtual IP, and moves them into it.
 func TestBackendsOutside(t *testing.T) {
 	long(t)
-	s := beyond{own(t, "beyond", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, IP: lab.Dual}),
+	s := beyond{own(t, "beyond", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual}),
 		map[string]string{}, map[string]func(){}, t.TempDir()}
 	t.Cleanup(func() {
 		for _, stop := range s.stop {

@@ -70,7 +70,7 @@ func (s site) awaitAssignment(text string, nodes ...string) {
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	busybox := needContainers(t)
-	s := own(t, "power", lab.Options{Unencrypted: true, Nodes: 3, Managers: 1, Containers: true})
+	s := own(t, "power", lab.Options{Nodes: 3, Managers: 1, Containers: true})
 	image := build(t, "amd64", map[string]string{"bin/whoami": bin + "/whoami", "bin/sh": busybox, "bin/cat": busybox},
 		map[string]any{"Env": []string{"PATH=/bin"}}).archive(t, "box:1")
 	s.ok("node1", "shoal image load -i %s", image)

@@ -38,7 +38,7 @@ func (s site) awaitQuiet(node string) {
 // TestDeathInAnIdleCluster: nodes without traffic are quiet, and the first requests find a dead node at once.
 func TestDeathInAnIdleCluster(t *testing.T) {
 	t.Parallel()
-	s := own(t, "idle", lab.Options{Unencrypted: true, Nodes: 3})
+	s := own(t, "idle", lab.Options{Nodes: 3})
 	s.ok("node1", "shoal net create app")
 	s.whoami("web", 3, "--network app -p 8080:80")
 	s.awaitQuiet("node2")
@@ -74,7 +74,7 @@ func (s site) logLines(text string) (count int) {
 // TestStarvedAgents: with 2 % of a core for each agent, the cluster is slow, and replaces nothing.
 func TestStarvedAgents(t *testing.T) {
 	long(t)
-	s := own(t, "starved", lab.Options{Unencrypted: true, Nodes: 3})
+	s := own(t, "starved", lab.Options{Nodes: 3})
 	s.ok("node1", "shoal net create app")
 	s.whoami("first", 3, "--network app")
 	leaders := s.logLines("became leader")

@@ -36,7 +36,7 @@ func TestScenes(t *testing.T) {
 // TestAllScenes has more ports, and a service whose connections IPVS counts.
 func TestAllScenes(t *testing.T) {
 	long(t)
-	st := newStage(own(t, "scenes", lab.Options{Unencrypted: true, Nodes: 2, Managers: 1, IP: lab.Dual}), "")
+	st := newStage(own(t, "scenes", lab.Options{Nodes: 2, Managers: 1, IP: lab.Dual}), "")
 	ports := []int{300, 2000, 20000, 40000, 62000}
 	if inVM {
 		st.ok("node1", "shoal svc update --lb least-conn one")
