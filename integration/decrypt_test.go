@@ -95,6 +95,9 @@ func TestTurnEncryptionOff(t *testing.T) {
 			update("--encrypt=false")
 			readable(true)
 			s.says(mtu, "shoal exec c1 cat /sys/class/net/eth0/mtu")
+			for _, task := range []string{"c1", "web.1"} { // a step's lower MTU stays in the kernel's cache for ten minutes
+				s.ok("node1", "ip -n %s route flush cache", s.netns(task))
+			}
 			s.ok("node1", "shoal exec c1 sh -c 'ping -c 1 -W 20 -M do -s $((%s - 28)) %s'", mtu, s.running("web")[0].Name)
 			update("--encrypt")
 			readable(false)
