@@ -13,6 +13,7 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/nl"
 	"github.com/shoalnet/shoal/internal/kernel/proc"
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // checkRemoval removes everything, and wants nothing to be left on any node.
@@ -74,6 +75,8 @@ func (w *world) removeAll(ctx context.Context) error {
 		return fmt.Errorf("still there: %v", rest)
 	}
 	w.shoalOn(ctx, node, "address", "rm", "front") // refused after the first time
+	// The nodes of an encrypted cluster keep the namespace of probes, to answer a node that joins.
+	encrypts := slices.ContainsFunc(l.nets, func(n netInfo) bool { return n.Name == "default" && n.Encrypted })
 	var errs []error
 	for _, n := range w.lab.NodeList {
 		if out, err := w.lab.Run(ctx, n.Name, "ip", "-o", "address", "show", "to", w.front().String()); out != "" {
@@ -81,6 +84,7 @@ func (w *world) removeAll(ctx context.Context) error {
 		}
 		for _, kind := range []string{"-task-", "-net-"} {
 			names, err := nl.List(n.Netns + kind)
+			names = slices.DeleteFunc(names, func(name string) bool { return encrypts && name == spec.OverlayNetns(n.Netns, spec.PathNetwork) })
 			if err != nil || len(names) > 0 {
 				errs = append(errs, fmt.Errorf("%s has namespaces %v: %v", n.Name, names, orNothing(err)))
 			}
