@@ -30,6 +30,7 @@ type Containers struct {
 	tasks    *services.Services
 	networks *networks.Networks
 	budgets  leader.Budgets
+	pending  pending
 
 	mu      sync.Mutex
 	offered map[netip.Prefix]netip.Addr // the last address, by subnet
@@ -56,6 +57,9 @@ var maxAttached = 4096
 // may be a worker, so each command is built here, from the fields that attaching needs.
 func (s *Containers) ChangeAttached(ctx context.Context, req *shoalv1.ChangeAttachedRequest) (*shoalv1.ChangeAttachedResponse, error) {
 	c := attachChange{node: req.GetNode()}
+	if container := req.GetCreate().GetSpec().GetOwner().GetId(); container != "" {
+		defer s.pending.begin(pendingKey{c.node, container})()
+	}
 	if err := s.h.Verify(); err != nil {
 		return nil, err
 	}
@@ -74,7 +78,7 @@ func (s *Containers) ChangeAttached(ctx context.Context, req *shoalv1.ChangeAtta
 	if c.same {
 		return &shoalv1.ChangeAttachedResponse{Refused: c.refused}, nil
 	}
-	res, err := s.h.Propose(ctx, cmd)
+	res, err := s.h.Propose(context.WithoutCancel(ctx), cmd) // it has a time limit; see pending
 	if made := cmd.CreateTask; made != nil {
 		err = s.h.UnlessMade(err, func(st *state.State) bool {
 			t, err := st.AttachedTask(c.node, made.ID)

@@ -83,6 +83,9 @@ func (s *Containers) ListAttachable(ctx context.Context, r *shoalv1.ListAttachab
 
 // ListAttached lists a node's attached containers.
 func (s *Containers) ListAttached(ctx context.Context, r *shoalv1.ListAttachedRequest) (*shoalv1.ListAttachedResponse, error) {
+	if err := s.pending.await(ctx, pendingKey{r.GetNode(), r.GetOwner().GetId()}); err != nil {
+		return nil, leader.Error(err)
+	}
 	resp := &shoalv1.ListAttachedResponse{}
 	var tasks []spec.Task
 	err := s.readUntil(ctx, awaitTask, func(st *state.State) (bool, error) {
