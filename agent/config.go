@@ -182,7 +182,7 @@ type Config struct {
 	WatchKernel func(ctx context.Context, wake func([]overlay.Change))
 	// Blocked tells of firewalls of the machine that probably drop what Shoal
 	// needs; nil: not known.
-	Blocked func(ctx context.Context) ([]string, error)
+	Blocked func(ctx context.Context) ([]ingress.Fault, error)
 	// DropRules lists rules of the machine's firewalls that drop packets of one of the
 	// ports; nil: not known.
 	DropRules func(ctx context.Context, ports []int) ([]ingress.DropRule, error)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
@@ -20,7 +19,7 @@ type Firewall struct {
 	// DropRules lists the rules that drop packets of one of the ports.
 	DropRules func(ctx context.Context, ports []int) ([]ingress.DropRule, error)
 	// Blocked names the firewalls that probably drop what Shoal needs.
-	Blocked        func(ctx context.Context) ([]string, error)
+	Blocked        func(ctx context.Context) ([]ingress.Fault, error)
 	Tracer         trace.Walker // may be nil
 	EncryptionPort int          // the first of WireGuard's two; 0: none
 	ServesRoutes   func() bool  // may be nil
@@ -53,14 +52,13 @@ func (f Firewall) firewallFindings(ctx context.Context, n *doctor.Node) []doctor
 		inside = tunnelFindings(ctx, f.Tracer, n.View(), n.Self.Cluster.DataPathPort, host)
 	}
 	if f.Blocked != nil {
-		texts, err := f.Blocked(ctx)
+		faults, err := f.Blocked(ctx)
 		if err != nil && out == nil {
 			out = append(out, doctor.Warn("can't read the host's firewall rules: "+err.Error(), ""))
 		}
-		for _, t := range texts {
-			fault, advice, _ := strings.Cut(t, ingress.BeforeAdvice)
-			if inside == nil || !strings.HasSuffix(fault, ingress.NoRuleForVXLAN) { // the traced finding has the command
-				out = append(out, doctor.Warn(fault, advice))
+		for _, fault := range faults {
+			if inside == nil || !fault.VXLAN { // the traced finding has the command
+				out = append(out, doctor.Warn(fault.Message, fault.Advice))
 			}
 		}
 	}

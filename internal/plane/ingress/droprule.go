@@ -10,11 +10,12 @@ import (
 	"github.com/shoalnet/shoal/internal/kernel/reserved"
 )
 
-// BeforeAdvice stands between the cause and what to do, in a text about a firewall.
-const BeforeAdvice = "; to mend it, "
-
-// NoRuleForVXLAN ends the cause in the text about an input chain that probably drops VXLAN.
-const NoRuleForVXLAN = "drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one"
+// A Fault is something in the host's firewall or routing rules that probably keeps packets from Shoal.
+type Fault struct {
+	Message, Advice string
+	// VXLAN is set for an input chain that has no rule for VXLAN.
+	VXLAN bool
+}
 
 // A DropRule is an nftables rule of the host, not of Shoal, that drops packets of a port.
 type DropRule struct {

@@ -22,11 +22,9 @@ import (
 // of whose rules names our devices. It also tells of bans that come too late to
 // apply to published ports, and of routing rules that divert them.
 //
-// Each text names the table, and after [ingress.BeforeAdvice] what would help.
-//
 // It may be called at any time, from any goroutine.
-func (d *Dataplane) Blocked(_ context.Context) ([]string, error) {
-	var out []string
+func (d *Dataplane) Blocked(_ context.Context) ([]ingress.Fault, error) {
+	var out []ingress.Fault
 	err := d.do("", func() (err error) {
 		if out, err = blocked(); err != nil {
 			return err
@@ -38,12 +36,12 @@ func (d *Dataplane) Blocked(_ context.Context) ([]string, error) {
 	return out, err
 }
 
-func blocked() ([]string, error) {
+func blocked() ([]ingress.Fault, error) {
 	tables, in, err := foreignTables()
 	if err != nil {
 		return nil, err
 	}
-	var out []string
+	var out []ingress.Fault
 	for _, t := range tables {
 		f := sync.OnceValue(func() *firewall { return nftFirewall(t) }) // tables for NAT can be huge
 		for _, name := range slices.Sorted(maps.Keys(t.Chains)) {
@@ -100,7 +98,7 @@ func foreignTables() ([]*nft.Table, use, error) {
 }
 
 // inputFaults reports a chain of the input hook that has no rule for VXLAN, or for the mesh.
-func (f *firewall) inputFaults(chain string, u use) []string {
+func (f *firewall) inputFaults(chain string, u use) []ingress.Fault {
 	mesh := u.mesh
 	at, refuses := f.chains[chain].refusal()
 	if !refuses || f.has(func(r foreignRule) bool { return r.vxlan || mesh && r.mesh }) {
@@ -113,19 +111,26 @@ func (f *firewall) inputFaults(chain string, u use) []string {
 		} else if f.chains["ufw-user-input"] != nil {
 			command = "ufw allow in on " + reserved.DevMesh
 		}
-		return []string{fmt.Sprintf("%s, chain %s drops what no rule accepts, and no rule accepts device %s, so other nodes don't reach this one",
-			f.name, chain, reserved.DevMesh) + ingress.BeforeAdvice + "accept it with '" + command + "', and keep that in your firewall's configuration"}
+		return f.fault(chain, "drops what no rule accepts, and no rule accepts device "+reserved.DevMesh+", so other nodes don't reach this one",
+			"accept it with '"+command+"', and keep that in your firewall's configuration")
 	}
 	advice := "accept 4789/udp (--data-path-port), the control port and the gossip port there, only from the nodes' addresses"
 	if u.encrypts {
 		advice = "accept 4789/udp (--data-path-port) on the interfaces " + fwrule.EncryptedDevices +
 			", and only from the nodes' addresses the control port, the gossip port and 7947-7948/udp (--encryption-port)"
 	}
-	return []string{fmt.Sprintf("%s, chain %s %s", f.name, chain, ingress.NoRuleForVXLAN) + ingress.BeforeAdvice + advice}
+	out := f.fault(chain, "drops what no rule accepts, and no rule accepts VXLAN, so other nodes may not reach this one", advice)
+	out[0].VXLAN = true
+	return out
+}
+
+// fault returns a chain's one fault.
+func (f *firewall) fault(chain, does, advice string) []ingress.Fault {
+	return []ingress.Fault{{Message: fmt.Sprintf("%s, chain %s %s", f.name, chain, does), Advice: advice}}
 }
 
 // forwardFaults reports a chain of the forward hook that drops Shoal's packets, or accepts them too early.
-func (f *firewall) forwardFaults(chain string) []string {
+func (f *firewall) forwardFaults(chain string) []ingress.Fault {
 	c := f.chains[chain]
 	if c == nil {
 		return nil
@@ -134,8 +139,8 @@ func (f *firewall) forwardFaults(chain string) []string {
 	if !refuses || f.has(func(r foreignRule) bool { return r.ours && r.verdict != "drop" }) {
 		return f.lateBans(chain)
 	}
-	return []string{fmt.Sprintf("%s, chain %s forwards only what a rule accepts, and no rule accepts Shoal's interfaces, so published ports may not work, and tasks may not reach the outside", f.name, chain) +
-		ingress.BeforeAdvice + "accept Shoal's packets after your own rules with " + f.forwardAdvice(at)}
+	return f.fault(chain, "forwards only what a rule accepts, and no rule accepts Shoal's interfaces, so published ports may not work, and tasks may not reach the outside",
+		"accept Shoal's packets after your own rules with "+f.forwardAdvice(at))
 }
 
 // What the host forwards for Shoal.
@@ -178,7 +183,7 @@ func (f *firewall) forwardAdvice(at fwrule.Place) string {
 
 // lateBans reports the first rule that drops packets by their source, after one that has accepted
 // every client of published ports.
-func (f *firewall) lateBans(chain string) []string {
+func (f *firewall) lateBans(chain string) []ingress.Fault {
 	if f.isFirewalld() {
 		return nil // its zones have no order
 	}
@@ -188,8 +193,8 @@ func (f *firewall) lateBans(chain string) []string {
 		case accepts == nil && r.ours && r.out && !r.from && r.verdict == "accept" && !onlyReplies(r.text):
 			accepts = &r
 		case accepts != nil && r.verdict == "drop" && r.from && (r.ours || !r.out) && !r.dest:
-			return []string{fmt.Sprintf("%s, chain %s accepts Shoal's packets before the rule \"%s\" of chain %s, so clients that this rule bans can use published ports", f.name, accepts.before.Chain, r.text, r.before.Chain) +
-				ingress.BeforeAdvice + f.reorderAdvice(chain, accepts.before.Chain)}
+			does := fmt.Sprintf("accepts Shoal's packets before the rule \"%s\" of chain %s, so clients that this rule bans can use published ports", r.text, r.before.Chain)
+			return f.fault(accepts.before.Chain, does, f.reorderAdvice(chain, accepts.before.Chain))
 		}
 	}
 	return nil

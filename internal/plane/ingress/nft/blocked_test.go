@@ -3,6 +3,7 @@ package nft
 import (
 	"context"
 	"github.com/shoalnet/shoal/internal/kernel/nl/nltest"
+	"github.com/shoalnet/shoal/internal/plane/ingress"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"os"
 	"os/exec"
@@ -10,6 +11,15 @@ import (
 	"strings"
 	"testing"
 )
+
+// texts returns a line for each fault.
+func texts(faults []ingress.Fault) string {
+	var lines []string
+	for _, f := range faults {
+		lines = append(lines, f.Message+"; to mend it, "+f.Advice)
+	}
+	return strings.Join(lines, "\n")
+}
 
 func TestBlocked(t *testing.T) {
 	needKernel(t)
@@ -98,7 +108,7 @@ func TestBlocked(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if text := strings.Join(got, "\n"); (c.want == "") != (text == "") || !strings.Contains(text, c.want) || strings.Count(text, "\n") > 0 {
+			if text := texts(got); (c.want == "") != (text == "") || !strings.Contains(text, c.want) || strings.Count(text, "\n") > 0 {
 				t.Errorf("got %q, want %q", text, c.want)
 			}
 		})
@@ -127,8 +137,9 @@ func TestLegacyDrops(t *testing.T) {
 			}
 		}
 		got, err := New(Config{Instance: "ingl", HostNetns: ns}).Blocked(t.Context())
-		if err != nil || (got != nil) != want || want && !strings.HasPrefix(got[0], "iptables (legacy), chain FORWARD") {
-			t.Errorf("%q: %q, %v", rules, got, err)
+		named := strings.HasPrefix(texts(got), "iptables (legacy), chain FORWARD")
+		if err != nil || (got != nil) != want || named != want {
+			t.Errorf("%q: %v, %v", rules, got, err)
 		}
 	}
 }

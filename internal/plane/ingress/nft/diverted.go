@@ -16,12 +16,13 @@ import (
 
 // diverted reports routing rules that take the packets for tasks away from their egress link, as those of VPNs do.
 // A rule is reported once.
-func diverted() ([]string, error) {
+func diverted() ([]ingress.Fault, error) {
 	ways, err := egressWays()
 	if err != nil {
 		return nil, err
 	}
-	var out, advised []string
+	var out []ingress.Fault
+	var advised []string
 	for _, w := range ways {
 		routes, err := netlink.RouteGet(w.to.AsSlice())
 		if err != nil || len(routes) == 0 {
@@ -36,7 +37,7 @@ func diverted() ([]string, error) {
 		}
 		const effect = "this node's tasks, so its published ports don't work, and tasks don't reach the outside"
 		advised = append(advised, rule.Advice())
-		out = append(out, fmt.Sprintf("%s takes the packets for %s", rule, effect)+ingress.BeforeAdvice+rule.Advice())
+		out = append(out, ingress.Fault{Message: fmt.Sprintf("%s takes the packets for %s", rule, effect), Advice: rule.Advice()})
 	}
 	return out, nil
 }

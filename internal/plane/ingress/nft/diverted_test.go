@@ -25,16 +25,16 @@ func TestRulesThatDivertPublishedPorts(t *testing.T) {
 			}
 			d := New(Config{Instance: "ingv", HostNetns: ns})
 			got, err := d.Blocked(t.Context())
-			if err != nil || (got == nil) != (c.want == "") || !strings.Contains(strings.Join(got, "\n"), c.want) {
-				t.Fatalf("got %q, %v; want %q", got, err, c.want)
+			if err != nil || (got == nil) != (c.want == "") || !strings.Contains(texts(got), c.want) {
+				t.Fatalf("got %v, %v; want %v", got, err, c.want)
 			}
-			for _, text := range got {
-				_, command, _ := strings.Cut(text, " with '")
+			for _, fault := range got {
+				_, command, _ := strings.Cut(fault.Advice, " with '")
 				command, _, _ = strings.Cut(command, "'")
 				run(t, "ip netns exec %s %s", ns, command)
 			}
 			if got, err := d.Blocked(t.Context()); got != nil || err != nil {
-				t.Errorf("after the advised command: %q, %v", got, err)
+				t.Errorf("after the advised command: %v, %v", got, err)
 			}
 		})
 	}
