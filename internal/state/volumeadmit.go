@@ -101,8 +101,11 @@ func (vs *volumes) isLocal(v *service, name string) bool {
 	return len(vs.byName[name].mounted(nil)) == 0
 }
 
-// admitOneNode checks that one node can run all replicas.
+// admitOneNode checks that one node can run all replicas. A job's runs can take turns.
 func admitOneNode(v *service, name string) error {
+	if v.Spec.Job() {
+		return nil
+	}
 	why := ""
 	if most := v.Spec.MaxPerNode; most > 0 && most < v.Spec.Replicas {
 		why = fmt.Sprintf("a node may have only %d of them", most)

@@ -320,3 +320,22 @@ func TestOldListRemovesNothing(t *testing.T) {
 	d.must(Command{ReportVolumes: &ReportVolumes{Node: home.id, Index: listed, Gone: []string{"data"}}})
 	d.wantCopies("data", home)
 }
+
+// A job's runs take turns on the node of their data, however few of them a node may have.
+func TestJobRunsTakeTurnsAtTheirData(t *testing.T) {
+	for name, use := range map[string]func(*spec.ServiceSpec){"reads": readOnly, "writes": otherProgram} {
+		t.Run(name, func(t *testing.T) {
+			d := newDisks(t, 3)
+			db := d.database("db", 1)
+			home := d.live(db)[0].Node
+			d.scale(db, 0)
+			d.rest()
+			job := d.database("dump", 3, asJob, use, func(sp *spec.ServiceSpec) { sp.MaxPerNode = 2 })
+			placed := slices.DeleteFunc(d.live(job), func(run spec.Task) bool { return run.Node == "" })
+			away := slices.ContainsFunc(placed, func(run spec.Task) bool { return run.Node != home })
+			if len(placed) != 2 || away {
+				t.Fatalf("want two runs on %s:\n%s", home, d.dump())
+			}
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -66,7 +67,10 @@ func (s *State) pinnedTo(v *service, n *node) bool {
 
 // hostsAll reports whether a service's settings let all of its replicas run on one node.
 func (s *State) hostsAll(v *service, node string) bool {
-	if n := v.Spec.Replicas; n > 1 && (v.Spec.MaxPerNode > 0 && v.Spec.MaxPerNode < n || len(HostPorts(v.Service)) > 0) {
+	takeTurns := v.Spec.Job() && s.level >= levels.V1_2
+	tooMany := v.Spec.MaxPerNode > 0 && v.Spec.MaxPerNode < v.Spec.Replicas
+	samePort := v.Spec.Replicas > 1 && len(HostPorts(v.Service)) > 0
+	if !takeTurns && (tooMany || samePort) {
 		return false
 	}
 	n := s.nodes[node]
