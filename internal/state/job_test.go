@@ -291,3 +291,13 @@ func TestJobOfARemovedNode(t *testing.T) {
 		}
 	}
 }
+
+// The simulation fails a plan that ends a task twice.
+func TestRestoredJobShrinks(t *testing.T) {
+	c, id := databaseCluster(t, 1, 1, asJob)
+	c.change(id, func(sp *spec.ServiceSpec) { sp.ForceUpdate++ })
+	c.must(Command{UpdateService: &UpdateService{Ref: id, Rollback: true}})
+	c.scale(id, 0)
+	c.settle()
+	c.wantDesired(id, 0)
+}

@@ -105,8 +105,13 @@ func withoutVersions(sp spec.ServiceSpec) spec.ServiceSpec {
 
 // endRun plans for a service that a rollback has restored without a run.
 func (p *planner) endRun(sv *servicePlan) {
+	gone := map[int]bool{}
+	for _, sp := range p.slots {
+		gone[sp.slot] = sp.gone
+	}
 	for _, t := range sv.v.tasks {
-		if wanted(t) && !p.lost[t] && !p.full() {
+		ends := p.lost[t] || gone[t.Slot]
+		if wanted(t) && !ends && !p.full() {
 			p.stop(t, "")
 		}
 	}

@@ -56,15 +56,16 @@ func (s *State) holdsInheritance(v *service, slot int, but *task) bool {
 	})
 }
 
-// predecessors counts the ending tasks of the removed services with a name. It leaves out lost tasks, which may never
-// report. Once the node of such a task is back, a stop-first service waits for it.
-func predecessors(removed map[string]*service, name string, same func(a, b string) bool) (ending int) {
-	for _, v := range removed {
-		if !same(v.Spec.Name, name) {
+// predecessors counts the ending tasks of the removed services with a name. It leaves out lost tasks and those of nodes
+// that are down, which may never report. Once the node of such a task is back, a stop-first service waits for it.
+func (s *State) predecessors(name string) (ending int) {
+	for _, v := range s.removed {
+		if !s.sameName(v.Spec.Name, name) {
 			continue
 		}
 		for _, t := range v.tasks {
-			if t.holds() && t.Status.State != spec.TaskLost {
+			inReach := s.level < levels.V1_2 || s.mayRun(t)
+			if inReach && t.holds() && t.Status.State != spec.TaskLost {
 				ending++
 			}
 		}
@@ -75,7 +76,7 @@ func predecessors(removed map[string]*service, name string, same func(a, b strin
 // succeeds reports whether a service's tasks wait for those of a removed service with its name. These may have its
 // volumes, its ports and its addresses.
 func (s *State) succeeds(v *service) bool {
-	return s.level >= levels.V1_0 && predecessors(s.removed, v.Spec.Name, s.sameName) > 0
+	return s.level >= levels.V1_0 && s.predecessors(v.Spec.Name) > 0
 }
 
 // writeSame reports whether two templates write to the same directory or named volume.

@@ -33,7 +33,7 @@ func (s *State) createService(c *CreateService) Result {
 	if err := s.checkServiceNames(sp, spec.ServiceSpec{}); err != nil {
 		return Result{Err: err}
 	}
-	ending := predecessors(s.removed, sp.Name, s.sameName)
+	ending := s.predecessors(sp.Name)
 	refuse := func(err error) Result {
 		if ending > 0 { // these may have the addresses that it asks for
 			err = notYetf("service %s is being removed: %d of its tasks have not ended yet", sp.Name, ending)

@@ -280,3 +280,33 @@ func TestNeverTwoWriters(t *testing.T) {
 		}
 	})
 }
+
+// A node may die after it has reported the end of a removed service's task, and before it has released it.
+func TestSuccessorDoesNotWaitForADeadNode(t *testing.T) {
+	for _, singleWriter := range []bool{true, false} {
+		c := newCluster(t)
+		c.joinAll(3)
+		c.must(Command{RaiseLevel: &RaiseLevel{Level: Level}})
+		c.containersOn()
+		sp := writerSpec("db")
+		sp.Task.SingleWriter, sp.Task.Mounts = singleWriter, nil
+		id := c.service(sp).ID
+		c.settle()
+		old := c.live(id)[0]
+		c.must(Command{RemoveService: &RemoveService{Ref: id}})
+		for range 5 {
+			if !c.s.tasks[old.ID].Status.State.Ended() {
+				c.round()
+			}
+		}
+		if task := c.s.tasks[old.ID]; !task.Status.State.Ended() || !task.holds() {
+			t.Fatalf("the old task isn't between its end and its release:\n%s", c.dump())
+		}
+		c.down(c.nodes[old.Node])
+		id = c.service(sp).ID
+		c.runOut()
+		if c.settle(); len(c.live(id)) != 1 {
+			t.Errorf("single writer %v: the new service doesn't run:\n%s", singleWriter, c.dump())
+		}
+	}
+}
