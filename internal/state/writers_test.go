@@ -305,7 +305,8 @@ func TestSuccessorDoesNotWaitForADeadNode(t *testing.T) {
 		c.down(c.nodes[old.Node])
 		id = c.service(sp).ID
 		c.runOut()
-		if c.settle(); len(c.live(id)) != 1 {
+		c.settle()
+		if len(c.live(id)) != 1 {
 			t.Errorf("single writer %v: the new service doesn't run:\n%s", singleWriter, c.dump())
 		}
 	}
