@@ -67,7 +67,7 @@ func (f *fake) grow() {
 		}
 	}
 	f.networks = []*shoalv1.Network{{Id: "net", Name: markup, Driver: "overlay"}}
-	f.checks = []*check{{Name: "disk", Status: problems.LevelWarn, Message: markup, Hint: "run 'shoal " + markup + "'"}}
+	f.checks = []*shoalv1.DoctorResponse_Check{{Name: "disk", Status: problems.LevelWarn, Message: markup, Hint: "run 'shoal " + markup + "'"}}
 	n, s, t := f.nodes[0], f.services[0], f.tasks[0]
 	n.Name, n.Build, n.Labels = markup, markup, map[string]string{"zone": markup}
 	s.Spec.Labels = map[string]string{spec.LabelStack: markup}

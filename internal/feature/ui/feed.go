@@ -31,13 +31,15 @@ const (
 	leaderWait = 5 * time.Second
 	maxRead    = 500 // objects in one call
 	maxEvents  = 1000
+	// examineEvery is the shortest time between two runs of doctor on a node.
+	examineEvery = 5 * time.Second
 )
 
 // feed reads the cluster, and keeps a board up to date.
 type feed struct {
 	*board
 	c      *client.Client
-	doctor *examiner
+	doctor *problems.Examiner
 	output lastLines
 	// mayRead reports whether c may read a service's logs.
 	mayRead func(*shoalv1.Service) bool
@@ -67,7 +69,7 @@ type managers struct {
 }
 
 func newFeed(c *client.Client, mayRead func(*shoalv1.Service) bool) *feed {
-	return &feed{board: newBoard(), c: c, mayRead: mayRead, doctor: &examiner{c: c}, changed: map[key]bool{},
+	return &feed{board: newBoard(), c: c, mayRead: mayRead, doctor: &problems.Examiner{Client: c, Every: examineEvery}, changed: map[key]bool{},
 		services: map[string]string{}, tasksOf: map[string]map[string]bool{}, problems: map[string]problems.Problem{}}
 }
 
@@ -76,7 +78,8 @@ func (f *feed) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { f.listen(ctx) })
-	wg.Go(func() { f.doctor.run(ctx) })
+	wg.Go(func() { f.doctor.Run(ctx) })
+	wg.Go(func() { f.doctor.RunOnObjects(ctx) })
 	wg.Go(func() {
 		f.output.run(ctx, f.c, func(service string) { f.note(&shoalv1.Event{Type: "service", Name: service}) })
 	})
@@ -87,7 +90,7 @@ func (f *feed) run(ctx context.Context) {
 			}
 			f.managers.Error = prose.Short(client.Message(f.c.Explain(err)))
 			f.nodes, f.listsDue, wait = nil, time.Time{}, listEvery
-			f.doctor.admit(f.self)
+			f.doctor.Admit(f.self)
 		} else {
 			f.managers, wait = managers{}, gather
 		}
@@ -195,7 +198,7 @@ func (f *feed) readNodes(ctx context.Context) error {
 		}
 		self := info.GetNode()
 		f.self = map[string]string{self.GetId(): self.GetName()}
-		f.doctor.admit(f.self)
+		f.doctor.Admit(f.self)
 		f.put(key{kindMeta, "cluster"}, map[string]string{"node": self.GetName()})
 	}
 	nodes, names, err := f.c.Nodes(ctx)
@@ -213,7 +216,7 @@ func (f *feed) readNodes(ctx context.Context) error {
 		}
 	}
 	f.sweep(kindNode, names)
-	f.doctor.admit(ready)
+	f.doctor.Admit(ready)
 	f.nodes, f.nodeNames, f.nodesDue = nodes, names, dueAfter(len(nodes))
 	return nil
 }
@@ -235,7 +238,7 @@ func (f *feed) readNetworks(ctx context.Context) error {
 
 // putNetworks puts the networks on the board, with the faults between their nodes.
 func (f *feed) putNetworks() {
-	found, _ := f.doctor.findings()
+	found, _ := f.doctor.Findings()
 	broken := problems.BrokenPaths(f.nodes, found)
 	for _, n := range f.networks {
 		row := toNetwork(n)
@@ -346,7 +349,7 @@ func (f *feed) replaceTasks(service string, old []string, rows map[string]taskRo
 
 // report puts what is wrong on the board. The row managers comes last: with it, a browser has all.
 func (f *feed) report() {
-	found, examined := f.doctor.findings()
+	found, examined := f.doctor.Findings()
 	all := slices.AppendSeq(problems.OfNodes(f.nodes, found), maps.Values(f.problems))
 	all = slices.Concat(all, f.volumes.All(f.services), problems.OfTasks(f.nodes))
 	all = problems.WithSilentManagers(all, f.managers.Error)

@@ -46,7 +46,7 @@ func mtuProblems(found []Finding) (out []Problem, rest []Finding) {
 		}
 		most := slices.MaxFunc(nodes, func(a, b string) int { return len(x.ends[a]) - len(x.ends[b]) })
 		p := Problem{Level: LevelError, Title: "The network between " + spec.Few(nodes) + " drops long packets", Text: prose.Sentence("it " + effect), Nodes: nodes,
-			Hint: cmp.Or(x.hints[most], x.hints[slices.Min(slices.Collect(maps.Keys(x.hints)))]), rank: rankPath}
+			Hint: cmp.Or(x.hints[most], x.hints[slices.Min(slices.Collect(maps.Keys(x.hints)))]), rank: rankPath, Kind: KindPath}
 		switch {
 		case len(nodes) == 2:
 			p.Title = "The network between " + nodes[0] + " and " + nodes[1] + " drops long packets"

@@ -32,6 +32,15 @@ func Found(node string, c *shoalv1.DoctorResponse_Check) Finding {
 	return Finding{node, c, causeof.Check(c)}
 }
 
+// Node returns the name of the node that has the finding.
+func (f Finding) Node() string { return f.node }
+
+// Why returns the finding's cause.
+func (f Finding) Why() spec.Cause { return f.why }
+
+// IsUnreachable reports whether the finding is [Unreachable].
+func (f Finding) IsUnreachable() bool { return f.check == Unreachable }
+
 // ByNode orders findings by the names of their nodes.
 func ByNode(a, b Finding) int { return cmp.Compare(a.node, b.node) }
 
@@ -75,7 +84,7 @@ func addressProblems(nodes []*shoalv1.NodeInfo) (out []Problem, rest []*shoalv1.
 	for i, n := range nodes {
 		if why := api.ToCause(n.GetCutOff().GetCause()); why.Code == cause.AddressLost && n.GetStatus() == spec.NodeReady {
 			out = append(out, Problem{Level: LevelError, Title: "Node " + n.GetName() + " " + cause.Text(why),
-				Text: "Other nodes can't reach it.", Hint: "run 'shoal doctor' there", Nodes: []string{n.GetName()}, rank: rankDown})
+				Text: "Other nodes can't reach it.", Hint: "run 'shoal doctor' there", Nodes: []string{n.GetName()}, rank: rankDown, Kind: KindNode})
 			rest[i] = &shoalv1.NodeInfo{Name: n.GetName(), Status: spec.NodeDown}
 		}
 	}
@@ -109,11 +118,11 @@ func downProblems(nodes []*shoalv1.NodeInfo) []Problem {
 		return "run 'systemctl start shoal' there; if it is lost, " + advice.RemoveLostNode.For(name)
 	}
 	if len(down) > maxDown {
-		return []Problem{{Level: LevelError, Title: fmt.Sprintf("%d nodes are down", len(down)), Text: spec.Few(names) + "." + quorum, Hint: hint("NODE"), Nodes: names, rank: rankDown}}
+		return []Problem{{Level: LevelError, Title: fmt.Sprintf("%d nodes are down", len(down)), Text: spec.Few(names) + "." + quorum, Hint: hint("NODE"), Nodes: names, rank: rankDown, Kind: KindNode}}
 	}
 	var out []Problem
 	for _, n := range down {
-		p := Problem{Level: LevelError, Title: "Node " + n.Name + " is down", Text: prose.Sentence(cmp.Or(n.Message, "it doesn't respond")), Hint: hint(n.Name), Nodes: []string{n.Name}, rank: rankDown}
+		p := Problem{Level: LevelError, Title: "Node " + n.Name + " is down", Text: prose.Sentence(cmp.Or(n.Message, "it doesn't respond")), Hint: hint(n.Name), Nodes: []string{n.Name}, rank: rankDown, Kind: KindNode}
 		if slices.ContainsFunc(nodes, func(o *shoalv1.NodeInfo) bool { return o != n && o.GetName() == n.GetName() }) {
 			p.Hint = "it has joined again: remove the earlier one with " + advice.RemoveNamesake.For(n.GetId()) // the name is the new one's
 		}
@@ -181,7 +190,7 @@ func pathProblems(nodes []*shoalv1.NodeInfo, found []Finding) (out []Problem, re
 			continue
 		}
 		blamed[name] = true
-		p := Problem{Level: LevelError, Nodes: []string{name}, rank: rankPath, Title: "The overlay network (VXLAN) to " + name + " is blocked",
+		p := Problem{Level: LevelError, Nodes: []string{name}, rank: rankPath, Kind: KindPath, Title: "The overlay network (VXLAN) to " + name + " is blocked",
 			Text: fmt.Sprintf("Traffic between its tasks and those on %s is lost.", spec.Few(broken[name])),
 			Hint: "open " + port + "/udp only between the nodes, in both directions, in the firewalls of the nodes and of the network"}
 		if others := broken[name]; len(others) == 1 && rules[name] == nil {
@@ -280,7 +289,7 @@ func doctorProblems(found []Finding) []Problem {
 	for _, group := range alike {
 		// The node that has the fault names the most others.
 		f := slices.MaxFunc(group, func(a, b Finding) int { return len(a.Message) - len(b.Message) })
-		p := Problem{Level: f.Status, Hint: prose.Clip(f.Hint, prose.MaxHint), rank: rankDoctor}
+		p := Problem{Level: f.Status, Hint: prose.Clip(f.Hint, prose.MaxHint), rank: rankDoctor, Findings: group}
 		var on []string
 		for _, g := range group {
 			on = append(on, g.node)

@@ -24,9 +24,26 @@ type Problem struct {
 	HintAtLogs string `json:"hintAtLogs,omitempty"`
 	// Ended is the task whose output may tell the cause.
 	Ended *shoalv1.Task `json:"-"`
+	// Kind and Findings identify the problem while its words change.
+	Kind     Kind      `json:"-"`
+	Findings []Finding `json:"-"` // of doctor, if the problem is made of these
 
 	rank int
 }
+
+// Kind is the sort of a problem.
+type Kind int
+
+// Values of Kind.
+const (
+	KindOther    Kind = iota
+	KindNode          // the Nodes are down
+	KindPath          // packets between the Nodes are lost
+	KindPlace         // a replica has no node to run on
+	KindJob           // a job has failed, or is overdue
+	KindUpdate        // an update has failed
+	KindUnderway      // a replica is on its way, which may be all right
+)
 
 // Levels of problems, as doctor has them.
 const (
@@ -62,10 +79,15 @@ func WithSilentManagers(all []Problem, failure string) []Problem {
 		Hint: "run 'shoal doctor' on a manager", rank: rankManagers})
 }
 
-// NewVerdict sorts problems, and keeps the worst.
-func NewVerdict(all []Problem) Verdict {
+// Sort puts the worst problems first, and a cause before its effects.
+func Sort(all []Problem) {
 	slices.SortFunc(all, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Level, b.Level), cmp.Compare(a.rank, b.rank), cmp.Compare(a.Title, b.Title), cmp.Compare(a.Text, b.Text))
 	})
+}
+
+// NewVerdict sorts problems, and keeps the worst.
+func NewVerdict(all []Problem) Verdict {
+	Sort(all)
 	return Verdict{len(all), append([]Problem{}, all[:min(len(all), maxProblems)]...)}
 }

@@ -88,7 +88,7 @@ func (d diagnosis) where(t *shoalv1.Task) string {
 func (d diagnosis) seeLogs() string { return "see its output with 'shoal svc logs " + d.name + "'" }
 
 func (d diagnosis) pausedUpdate() *Problem {
-	p := &Problem{Level: LevelError}
+	p := &Problem{Level: LevelError, Kind: KindUpdate}
 	switch d.GetUpdateStatus().GetState() {
 	case spec.UpdatePaused:
 		p.Title, p.Hint = "The update of "+d.name+" failed", "go back with "+advice.RollBack.For(d.name)
@@ -118,12 +118,13 @@ func (d diagnosis) unplaced() *Problem {
 	}
 	why, choices, ok := client.Unplaced(t)
 	if !ok && client.WaitsForOthers(t) {
-		return &Problem{Title: "Service " + d.name + " waits to start a replica", Text: prose.Sentence(why), Hint: client.WaitHint(d.name)}
+		return &Problem{Title: "Service " + d.name + " waits to start a replica", Text: prose.Sentence(why), Hint: client.WaitHint(d.name),
+			Kind: KindUnderway}
 	}
 	if !ok {
 		choices = "see what the service needs with 'shoal svc inspect --pretty " + d.name + "'"
 	}
-	return &Problem{Title: "Service " + d.name + " has no node to run on", Text: prose.Sentence(why), Hint: choices}
+	return &Problem{Title: "Service " + d.name + " has no node to run on", Text: prose.Sentence(why), Hint: choices, Kind: KindPlace}
 }
 
 // scheduled reports a job with a schedule whose last run has failed, or holds the next one up.
@@ -136,7 +137,7 @@ func (d diagnosis) scheduled() *Problem {
 	if d.GetOverrunMs() != 0 {
 		title = "Job " + d.name + " is overdue"
 	}
-	return &Problem{Title: title, Text: prose.Sentence(text), Hint: hint}
+	return &Problem{Title: title, Text: prose.Sentence(text), Hint: hint, Kind: KindJob}
 }
 
 // failing reports replicas that ended and haven't recovered. A crash loop stays a problem during
@@ -168,6 +169,9 @@ func (d diagnosis) failing() *Problem {
 	if again {
 		p.Level = LevelError
 	}
+	if job {
+		p.Kind = KindJob
+	}
 	switch why := causeof.Task(t).Code; {
 	case why == cause.Unhealthy:
 		p.Title += " fails its health check"
@@ -197,7 +201,7 @@ func (d diagnosis) lost() *Problem {
 	for _, p := range client.ServiceProblems([]*shoalv1.Service{d.Service}, d.tasks) {
 		replaced := func(t *shoalv1.Task) bool { return Wanted(t) && PlaceOf(t) == PlaceOf(p.Task) }
 		if inState(p.Task, spec.TaskLost) && d.newest(replaced) == nil {
-			return &Problem{Title: "Service " + d.name + " has lost a replica", Text: d.about(p.Task), Hint: p.Hint}
+			return &Problem{Title: "Service " + d.name + " has lost a replica", Text: d.about(p.Task), Hint: p.Hint, Kind: KindPlace}
 		}
 	}
 	return nil
@@ -207,7 +211,7 @@ func (d diagnosis) lost() *Problem {
 func (d diagnosis) notReady() *Problem {
 	for _, t := range d.tasks {
 		st := t.GetStatus()
-		what, hint := "", d.seeLogs()
+		what, hint, kind := "", d.seeLogs(), KindOther
 		switch {
 		case !Wanted(t):
 		case st.GetHealth() == spec.HealthUnhealthy:
@@ -218,12 +222,12 @@ func (d diagnosis) notReady() *Problem {
 			what = "has stopped listening"
 		case inState(t, spec.TaskRunning) || d.age(max(t.CreatedMs, t.NotBeforeMs)) < usualStart:
 		case st.GetHealth() != "":
-			what = "hasn't passed its health check"
+			what, kind = "hasn't passed its health check", KindUnderway
 		default:
-			what = "is slow to start"
+			what, kind = "is slow to start", KindUnderway
 		}
 		if what != "" {
-			return &Problem{Title: "Service " + d.name + " " + what, Text: d.about(t), Hint: hint}
+			return &Problem{Title: "Service " + d.name + " " + what, Text: d.about(t), Hint: hint, Kind: kind}
 		}
 	}
 	return nil
@@ -247,7 +251,7 @@ func (d diagnosis) rolledBack() *Problem {
 	if !strings.HasPrefix(u.GetState(), "rollback") || d.age(u.StartedAtMs) > rolledBackTime || d.PreviousSpec != nil {
 		return nil // a rollback by hand keeps the spec that it replaced
 	}
-	p := &Problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs()}
+	p := &Problem{Title: "The update of " + d.name + " failed and was rolled back", Hint: d.seeLogs(), Kind: KindUpdate}
 	if why := client.LastFailure(u); why != "" {
 		p.Text = prose.Sentence(why)
 	}

@@ -58,7 +58,8 @@ func (v Volumes) All(serviceIDs map[string]string) (out []Problem) {
 func (d diagnosis) waitingForData() *Problem {
 	for _, t := range d.tasks {
 		if why := causeof.Task(t); why.Code == cause.WaitsForData && Wanted(t) {
-			return &Problem{Title: "Service " + d.name + " waits for its data", Text: prose.Sentence("replica " + ShortName(t) + " " + cause.Headline(why)), Hint: why.Arg(cause.Choices)}
+			return &Problem{Title: "Service " + d.name + " waits for its data", Text: prose.Sentence("replica " + ShortName(t) + " " + cause.Headline(why)), Hint: why.Arg(cause.Choices),
+				Kind: KindPlace}
 		}
 	}
 	return nil

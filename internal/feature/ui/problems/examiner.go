@@ -1,4 +1,4 @@
-package ui
+package problems
 
 import (
 	"cmp"
@@ -13,22 +13,19 @@ import (
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
-	"github.com/shoalnet/shoal/internal/feature/ui/problems"
 )
 
 const (
 	// examineRate bounds the nodes that start doctor each second. Half of it goes to nodes
 	// with findings first, so that these disappear soon after they are mended.
-	examineRate  = 10
-	examineEvery = 5 * time.Second // one node, at most
-	examineWait  = 10 * time.Second
-	maxFindings  = 50 // of one node
+	examineRate = 10
+	examineTick = 150 * time.Millisecond // how often due nodes are looked for
+	examineWait = 10 * time.Second
+	maxFindings = 50 // of one node
 	// The checks of all objects run at most so often, and for one part in objectsShare of the time.
 	objectsEvery = 20 * time.Second
 	objectsShare = 100
 )
-
-type check = shoalv1.DoctorResponse_Check
 
 // objectChecks are about the managers' lists, and so the same on every manager.
 var objectChecks = []string{"names", "rules"}
@@ -42,17 +39,18 @@ type patient struct {
 	checks   []*check
 }
 
-// examiner runs doctor on all nodes in turn.
-type examiner struct {
-	c *client.Client
+// Examiner runs doctor on all nodes in turn.
+type Examiner struct {
+	Client *client.Client
+	Every  time.Duration // between two runs on one node, at least
 
 	mu       sync.Mutex
 	patients map[string]*patient // by ID
 	objects  []*check
 }
 
-// admit sets the nodes to examine: their names by ID.
-func (e *examiner) admit(names map[string]string) {
+// Admit sets the nodes to examine: their names by ID.
+func (e *Examiner) Admit(names map[string]string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	next := map[string]*patient{}
@@ -64,12 +62,12 @@ func (e *examiner) admit(names map[string]string) {
 }
 
 // due returns the nodes to ask in this second, and marks them as busy.
-func (e *examiner) due(now time.Time) []*patient {
+func (e *Examiner) due(now time.Time) []*patient {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	var waiting, out []*patient
 	for _, p := range e.patients {
-		if now.Sub(p.asked) >= examineEvery {
+		if now.Sub(p.asked) >= e.Every {
 			waiting = append(waiting, p)
 		}
 	}
@@ -87,38 +85,38 @@ func (e *examiner) due(now time.Time) []*patient {
 	return out
 }
 
-// run examines until ctx ends.
-func (e *examiner) run(ctx context.Context) {
+// Run examines the nodes until ctx ends.
+func (e *Examiner) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { e.examineObjects(ctx) })
-	for wait := gather; sleep.For(ctx, wait); {
+	for wait := examineTick; sleep.For(ctx, wait); {
 		due := e.due(time.Now())
 		for _, p := range due {
 			wg.Go(func() { e.examine(ctx, p) })
 		}
-		wait = max(gather, time.Duration(len(due))*time.Second/examineRate)
+		wait = max(examineTick, time.Duration(len(due))*time.Second/examineRate)
 	}
 }
 
-func (e *examiner) examine(ctx context.Context, p *patient) {
+func (e *Examiner) examine(ctx context.Context, p *patient) {
 	ctx, cancel := context.WithTimeout(ctx, examineWait)
 	defer cancel()
-	resp, err := e.c.Node.Examine(rpc.OnNode(ctx, p.id), &shoalv1.DoctorRequest{})
+	resp, err := e.Client.Node.Examine(rpc.OnNode(ctx, p.id), &shoalv1.DoctorRequest{})
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if p.busy, p.answered, p.checks = false, err == nil, nil; err == nil {
 		p.checks = slices.Clone(client.ByCause(resp.Checks)[:min(len(resp.Checks), maxFindings)])
 	} else if code := connect.CodeOf(err); code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded {
-		p.checks = []*check{problems.Unreachable}
+		p.checks = []*check{Unreachable}
 	}
 }
 
-func (e *examiner) examineObjects(ctx context.Context) {
+// RunOnObjects checks the managers' lists until ctx ends.
+func (e *Examiner) RunOnObjects(ctx context.Context) {
 	for wait := time.Duration(0); sleep.For(ctx, wait); {
 		began := time.Now()
 		callCtx, cancel := context.WithTimeout(ctx, examineWait)
-		resp, err := e.c.Local.Doctor(callCtx, &shoalv1.DoctorRequest{})
+		resp, err := e.Client.Local.Doctor(callCtx, &shoalv1.DoctorRequest{})
 		cancel()
 		if err == nil {
 			e.mu.Lock()
@@ -129,14 +127,14 @@ func (e *examiner) examineObjects(ctx context.Context) {
 	}
 }
 
-// findings returns the warnings and problems, sorted by node, and how many nodes have answered.
-func (e *examiner) findings() (out []problems.Finding, examined int) {
+// Findings returns the warnings and problems, sorted by node, and how many nodes have answered.
+func (e *Examiner) Findings() (out []Finding, examined int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	add := func(node string, checks []*check) {
 		for _, c := range checks {
-			if c.Status == problems.LevelError || c.Status == problems.LevelWarn {
-				out = append(out, problems.Found(node, c))
+			if c.Status == LevelError || c.Status == LevelWarn {
+				out = append(out, Found(node, c))
 			}
 		}
 	}
@@ -146,6 +144,13 @@ func (e *examiner) findings() (out []problems.Finding, examined int) {
 			examined++
 		}
 	}
-	slices.SortStableFunc(out, problems.ByNode)
+	slices.SortStableFunc(out, ByNode)
 	return out, examined
+}
+
+// Answered reports whether the node with an ID has answered when it was last examined.
+func (e *Examiner) Answered(id string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.patients[id] != nil && e.patients[id].answered
 }
