@@ -18,7 +18,7 @@ func machineChecks(cfg Config) []doctor.Check {
 		checks.DataPath(cfg.VIP.Name(), cfg.VIPReason),
 		imagesnode.Check(cfg.Images),
 		checks.Limits,
-		checks.VolumeDisks(cfg.Volumes),
+		checks.VolumeDisks(cfg.Volumes, cfg.Images),
 		checks.Host(cfg.HostWarnings),
 	}
 }

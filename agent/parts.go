@@ -76,6 +76,7 @@ func (m *member) list() partlist.List {
 		// The machine and its kernel.
 		disk.Faults(m.diskFaults),
 		m.disk.Run,
+		checks.OwnDisks{DataDir: cfg.DataDir, Volumes: cfg.Volumes, Images: cfg.Images}.Collector(m.ctx),
 		disk.Health{Watch: m.disk, Changed: m.reports.Wake, Stalls: m.tasks.DiskStalls, Log: m.log},
 		func(ctx context.Context) { m.files.Retry(ctx, func() { m.self.Save(); m.cache.Save() }) },
 		m.paths,

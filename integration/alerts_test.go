@@ -104,7 +104,7 @@ func TestAlerts(t *testing.T) {
 	raises(nil, "ShoalVersionsDiffer")
 	s.must(s.FillDisk("node3"))
 	s.ok("node1", "shoal svc scale -d worker=6")
-	raises(nil, "ShoalDiskFault")
+	raises(nil, "ShoalDiskFault", "ShoalDiskFills")
 	s.must(s.Kill(t.Context(), "node3"))
 	raises(nil, "ShoalAgentDown", "ShoalManagerMissing", "ShoalNodeDown")
 	s.must(s.Kill(t.Context(), "node2"))

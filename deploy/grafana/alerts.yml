@@ -146,6 +146,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can't keep what it has to on its disk"
           description: "It works on from memory. 'shoal doctor' on that node says what and why."
+      - alert: ShoalDiskFills
+        expr: >-
+          shoal_disk_free_bytes / shoal_disk_size_bytes <= 0.02
+          or shoal_disk_free_bytes / shoal_disk_size_bytes <= 0.1 and shoal_disk_free_bytes < 5 * 2^30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} is nearly full: {{ $labels.disk }}"
+          description: "'shoal doctor' on that node names the disk, and says how much its unused images take."
       - alert: ShoalVersionsDiffer
         expr: count(count by (version) (shoal_build_info)) > 1
         for: 1d

@@ -26,6 +26,8 @@ tests:
       - {series: 'shoal_dns_upstream_failures_total{instance="n1", reason="timeout"}', values: '0+1x60'}
       - {series: 'shoal_dns_answer_seconds_count{instance="n1", source="upstream"}', values: '0+100x60'}
       - {series: 'shoal_disk_faults{instance="n1"}', values: '0x60'}
+      - {series: 'shoal_disk_free_bytes{instance="n1", disk="images"}', values: '6000000000x60'}
+      - {series: 'shoal_disk_size_bytes{instance="n1", disk="images"}', values: '80000000000x60'}
       - {series: 'shoal_build_info{instance="n1", version="1"}', values: '1x60'}
       - {series: 'shoal_cluster_job_failed{service="dump"}', values: '0x60'}
       - {series: 'shoal_cluster_job_overrun_seconds{service="dump"}', values: '0x60'}
@@ -58,6 +60,8 @@ tests:
       - {series: 'shoal_dns_upstream_failures_total{instance="n1", reason="timeout"}', values: '0+90x60'}
       - {series: 'shoal_dns_answer_seconds_count{instance="n1", source="upstream"}', values: '0+100x60'}
       - {series: 'shoal_disk_faults{instance="n1"}', values: '1x60'}
+      - {series: 'shoal_disk_free_bytes{instance="n1", disk="images"}', values: '4000000000x60'}
+      - {series: 'shoal_disk_size_bytes{instance="n1", disk="images"}', values: '80000000000x60'}
       - {series: 'shoal_cluster_job_failed{service="dump"}', values: '1x60'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -79,6 +83,7 @@ tests:
           - {labels: '{alertname="ShoalWrongTokens"}', value: 1}
           - {labels: '{alertname="ShoalResolversFailing"}', value: 1}
           - {labels: '{alertname="ShoalDiskFault"}', value: 1}
+          - {labels: '{alertname="ShoalDiskFills"}', value: 1}
           - {labels: '{alertname="ShoalJobFailed"}', value: 1}
 
   - name: no manager is left to say that there is no leader

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalnet/shoal/internal/node/doctor"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -26,27 +27,30 @@ const (
 // measureTime is how long doctor waits for all disks. The server of a volume may not answer.
 const measureTime = 2 * time.Second
 
-// VolumeDisks warns of the disks of volumes that are full or nearly full. store may be nil.
-func VolumeDisks(store *volume.Store) doctor.Check {
-	return func(ctx context.Context, _ *doctor.Node, r *doctor.Report) {
-		if store == nil {
-			return
+// VolumeDisks warns of the disks of volumes, of the agent and of images that are full or nearly full. store and images
+// may be nil.
+func VolumeDisks(store *volume.Store, images runtime.Images) doctor.Check {
+	return func(ctx context.Context, n *doctor.Node, r *doctor.Report) {
+		var disks []*volumeDisk
+		if store != nil {
+			volumes, err := store.List()
+			if err != nil {
+				r.Add("disk", doctor.Warn("can't check the disks of volumes: "+err.Error(), "check the disk of "+store.Dir))
+			}
+			disks = disksOf(ctx, store.Dir, volumes)
 		}
-		volumes, err := store.List()
-		if err != nil {
-			r.Add("disk", doctor.Warn("can't check the disks of volumes: "+err.Error(), "check the disk of "+store.Dir))
-			return
-		}
-		for _, d := range disksOf(ctx, store.Dir, volumes) {
-			r.Add("disk", d.findings()...)
+		for _, d := range withOwnDisks(ctx, disks, OwnDisks{DataDir: n.DataDir, Images: images}) {
+			r.Add("disk", d.findings(ctx)...)
 		}
 	}
 }
 
-// volumeDisk is a file system with volumes.
+// volumeDisk is a file system with volumes, or with the agent's data or images.
 type volumeDisk struct {
 	dir     string // a directory on it
 	volumes []string
+	agent   bool           // it has the agent's data
+	images  runtime.Images // nil: it has none
 	room
 }
 
@@ -150,23 +154,33 @@ func low(free, total, enough uint64) bool {
 	return total > 0 && (percent <= lastPercent || percent <= lowPercent && free < enough)
 }
 
-func (d *volumeDisk) findings() (out []doctor.Finding) {
+func (d *volumeDisk) findings(ctx context.Context) (out []doctor.Finding) {
 	which := "the disk of volumes"
 	switch {
 	case len(d.volumes) == 1:
 		which = "the disk of volume " + d.volumes[0]
 	case len(d.volumes) > 1:
 		which += " " + spec.Few(d.volumes)
+	case d.agent:
+		which = "the disk of the agent's data"
+	case d.images != nil:
+		which = "the disk of images"
 	}
 	which += " (" + d.dir + ")"
-	const remedy = "enlarge the disk, stop the service that fills it and delete files, or move a volume with 'shoal volume move'"
+	remedy := "enlarge the disk, stop the service that fills it and delete files, or move a volume with 'shoal volume move'"
+	if len(d.volumes) == 0 && (d.agent || d.images != nil) {
+		remedy = "enlarge the disk, or delete files"
+	}
+	if d.images != nil {
+		remedy = "remove unused images with 'shoal image prune --all', " + remedy
+	}
 	if low(d.freeBytes, d.bytes, lowBytes) {
 		state := "nearly full"
 		if d.freeBytes < min(fullBytes, d.bytes/100) {
 			state = "full, so writes fail"
 		}
-		out = append(out, doctor.Warn(fmt.Sprintf("%s is %s: %s of %s are free", which, state,
-			units.HumanSize(float64(d.freeBytes)), units.HumanSize(float64(d.bytes))), remedy))
+		out = append(out, doctor.Warn(fmt.Sprintf("%s is %s: %s of %s are free%s", which, state,
+			units.HumanSize(float64(d.freeBytes)), units.HumanSize(float64(d.bytes)), unusedImages(ctx, d.images)), remedy))
 	}
 	if low(d.freeInodes, d.inodes, lowInodes) {
 		state := "nearly full"

@@ -37,7 +37,7 @@ func TestVolumeDisks(t *testing.T) {
 		paths[name] = v.Path
 	}
 	disk(paths["mail"], "size=4m,nr_inodes=20")
-	check := func() string { return doctortest.Run(t, &doctor.Node{}, VolumeDisks(store)) }
+	check := func() string { return doctortest.Run(t, &doctor.Node{}, VolumeDisks(store, nil)) }
 	if got := check(); got != "" {
 		t.Errorf("empty disks: %s", got)
 	}

@@ -10,6 +10,15 @@ import (
 // UnseenFiles returns the directory in which containerd keeps containers' files, if this process doesn't see it. That
 // happens to an agent in a container that has only containerd's socket.
 func (e *Executor) UnseenFiles(ctx context.Context) (dir string) {
+	dir = e.ImageDir(ctx)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return dir
+}
+
+// ImageDir returns the directory in which containerd unpacks images, or "" if containerd doesn't say.
+func (e *Executor) ImageDir(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	c, ctx, err := e.conn(ctx)
@@ -20,9 +29,5 @@ func (e *Executor) UnseenFiles(ctx context.Context) (dir string) {
 	if err != nil || len(found.GetPlugins()) == 0 {
 		return ""
 	}
-	dir = found.GetPlugins()[0].GetExports()["root"]
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return ""
-	}
-	return dir
+	return found.GetPlugins()[0].GetExports()["root"]
 }
