@@ -24,6 +24,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/runner"
 	"github.com/shoalnet/shoal/agent/internal/tasknode"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/control"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
@@ -108,6 +109,7 @@ func (m *member) buildControl() {
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Resolvers: m.cfg.Resolvers, Log: m.log,
 				DefaultIssuer: m.cfg.DefaultIssuer, DNSCommand: m.cfg.DNSCommand, Moved: m.finder.Moved,
 				Outside: m.cfg.Outside, Disk: m.disk, ImagePlatforms: imagesnode.Platforms(m.cfg.Images),
+				Agent: client.New(m.cfg.Socket),
 			}
 		},
 	})

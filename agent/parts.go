@@ -11,6 +11,7 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	canarynode "github.com/shoalnet/shoal/internal/feature/canary/onnode"
+	notifynode "github.com/shoalnet/shoal/internal/feature/notify/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 )
@@ -72,6 +73,7 @@ func (m *member) list() partlist.List {
 		m.images,
 		m.certs,
 		checks.Rules,
+		notifynode.Check(m.client),
 
 		// The machine and its kernel.
 		disk.Faults(m.diskFaults),

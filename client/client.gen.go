@@ -97,6 +97,11 @@ func CanaryLine(s *shoalv1.Service) string {
 	return plain.CanaryLine(s)
 }
 
+// CertificateHint returns what to do about a [CertificateProblem].
+func CertificateHint(host string, c *shoalv1.CertificateInfo) string {
+	return plain.CertificateHint(host, c)
+}
+
 // CertificateProblem says what is wrong with a host's certificate, or returns "" if it is valid.
 func CertificateProblem(host string, c *shoalv1.CertificateInfo) string {
 	return plain.CertificateProblem(host, c)

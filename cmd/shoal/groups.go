@@ -11,7 +11,7 @@ import (
 var groups = []struct{ title, commands string }{
 	{"Everyday commands", "stack svc ps logs exec run doctor ui"},
 	{"What services use", "address config image login logout net route secret volume"},
-	{"Watching and debugging", "events flows info inspect port port-forward stats top trace"},
+	{"Watching and debugging", "events flows info inspect notify port port-forward stats top trace"},
 	{"Single tasks", "attach cp kill rename restart rm start stop wait"},
 	{"The cluster", "agent cluster import init join lab leave node snapshot upgrade"},
 	{"Access", "audit ca context token unlock unlock-key user"},

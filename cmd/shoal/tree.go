@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/mancmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/networkcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/nodecmd"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/notifycmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/routecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/secretcmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/servicecmd"
@@ -57,7 +58,7 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 	addNodeCommands(c, root, net)
 	root.AddCommand(snapshotcmd.New(c), forwardcmd.New(c), upgradecmd.New(c))
 	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
-	root.AddCommand(addresscmd.New(c), routecmd.New(c))
+	root.AddCommand(addresscmd.New(c), routecmd.New(c), notifycmd.New(c))
 	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))
 	root.AddCommand(slices.Concat(
 		clustercmd.Commands(c, ownAddr), taskcmd.Commands(c), imagecmd.Commands(c),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/control/internal/liveness"
 	"github.com/shoalnet/shoal/internal/peer"
@@ -92,6 +93,8 @@ type ManagerConfig struct {
 	DNSCommand string
 	// Outside is how the leader looks up and checks backends; zero: it does neither.
 	Outside backends.Network
+	// Agent is a client of this node's agent, by which the manager looks for problems; nil: it reports none.
+	Agent *client.Client
 	// ImagePlatforms returns the platforms of an image with a digest; nil: the leader can't look them up.
 	ImagePlatforms func(ctx context.Context, image, auth string) ([]string, error)
 }

@@ -205,6 +205,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	var wg, timers, eraser sync.WaitGroup
 	timers.Go(func() { m.trans.timers.Run(ctx, m.raft) })
 	timers.Go(func() { m.trans.guard.Run(ctx) })
+	timers.Go(func() { m.service.WatchMajority(ctx) })
 	eraser.Go(func() { m.keepErased(ctx) })
 	defer timers.Wait()
 	defer end()

@@ -26,6 +26,7 @@ import (
 	jobsleader "github.com/shoalnet/shoal/internal/feature/jobs/onleader"
 	lanleader "github.com/shoalnet/shoal/internal/feature/lan/onleader"
 	meshleader "github.com/shoalnet/shoal/internal/feature/mesh/onleader"
+	notifyleader "github.com/shoalnet/shoal/internal/feature/notify/onleader"
 	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
 	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	volumesleader "github.com/shoalnet/shoal/internal/feature/volumes/onleader"
@@ -56,6 +57,7 @@ type service struct {
 	*imagesleader.Images
 	*lanleader.LANs
 	*meshleader.Board
+	*notifyleader.Notifier
 	*routesleader.Routes
 	*usersleader.Users
 	*volumesleader.Volumes
@@ -103,6 +105,9 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	s.Volumes = add(m, volumesleader.New(h, volumesleader.Config{Confirm: m.confirm, StoreFetches: s.StoreFetches}))
 	add(m, canaryleader.New(h))
 	add(m, jobsleader.New(h))
+	s.Notifier = add(m, notifyleader.New(h, notifyleader.Config{
+		Self: cfg.Node.ID, Agent: cfg.Agent, Dir: cfg.DataDir, Leader: m.Leader,
+	}))
 	add(m, backendsleader.New(backendsleader.Config{
 		Network: cfg.Outside, Read: h.Read, Changed: h.Changed, Propose: h.Propose, Behind: h.Reports.Behind, Log: h.Log,
 	}))

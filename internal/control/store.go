@@ -124,7 +124,7 @@ func GiveUp(dataDir string) error {
 		err = k.save(dataDir)
 	}
 	return errors.Join(err, os.RemoveAll(NextPath(dataDir)), os.RemoveAll(RaftDir(dataDir)), os.RemoveAll(managerfiles.Lock(dataDir)),
-		os.RemoveAll(LostPath(dataDir)), removeUnfinished(dataDir))
+		os.RemoveAll(LostPath(dataDir)), os.RemoveAll(managerfiles.Notices(dataDir)), removeUnfinished(dataDir))
 }
 
 // store is what raft keeps on disk.

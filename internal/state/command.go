@@ -107,6 +107,8 @@ type Command struct {
 	StepClock *StepClock `json:"step_clock,omitempty" level:"25"`
 
 	HoldLease *HoldLease `json:"hold_lease,omitempty" level:"25"`
+
+	ChangeNotices *ChangeNotices `json:"change_notices,omitempty" level:"30"`
 }
 
 // Cluster is what is fixed at init.

@@ -8,7 +8,7 @@ import (
 )
 
 // This file finds the values that must leave the managers' files when the state has dropped them: secrets, configs,
-// registry logins and private keys.
+// registry logins, private keys and the addresses of receivers.
 
 // Fingerprints is a set of confidential values. Its keys compare only within one process.
 type Fingerprints map[uint64]struct{}
@@ -87,6 +87,9 @@ func (s *State) Confidential() (f Fingerprints) {
 	if ca := s.certificates.authority; ca != nil {
 		f.add(ca.Key)
 	}
+	for _, r := range s.notices.Receivers {
+		f.addText(r.Address)
+	}
 	f.addTrust(s.trust)
 	return f
 }
@@ -108,6 +111,8 @@ func (c Command) Confidential() (f Fingerprints) {
 		f.addTrust(c.InitCluster.Trust)
 	case c.RotateRoot != nil:
 		f.add(c.RotateRoot.Root.Key)
+	case c.ChangeNotices != nil && c.ChangeNotices.Create != nil:
+		f.addText(c.ChangeNotices.Create.Address)
 	case c.RotateUnlock != nil:
 		f.addText(c.RotateUnlock.Key)
 	case c.ChangeCertificates != nil:

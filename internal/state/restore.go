@@ -75,6 +75,7 @@ func (r restorer) cluster() error {
 	s.proxy, s.routing.from = in.Proxy, s.index
 	s.certificates.restore(in.Certificates)
 	s.deploys.restore(in.Deploys)
+	s.notices = in.Notices
 	if err := s.restoreAddresses(in.Addresses); err != nil {
 		return err
 	}

@@ -56,6 +56,8 @@ type snapshot struct {
 	Variants []Variants `json:"variants,omitempty" level:"27"`
 
 	Deploys []*deploy `json:"deploys,omitempty" level:"28"`
+
+	Notices Notices `json:"notices,omitzero" level:"30"`
 }
 
 type networkSnapshot struct {
@@ -123,7 +125,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
 	out.Leases, out.Requests = s.writers.leases, s.requests.snapshot()
 	out.Fetches, out.Variants = s.fetches.snapshot(), s.variants.snapshot()
-	out.Deploys = s.deploys.snapshot()
+	out.Deploys, out.Notices = s.deploys.snapshot(), s.notices
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {

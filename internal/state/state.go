@@ -35,6 +35,7 @@ type State struct {
 	addresses  []spec.Address // floating, by ID; replaced, never changed
 
 	users    users
+	notices  Notices
 	audit    auditLog
 	requests Requests
 
@@ -651,6 +652,8 @@ func (s *State) dispatch(c Command) Result {
 		return s.changeAddress(c.ChangeAddress)
 	case c.ChangeUser != nil:
 		return s.users.change(c.ChangeUser)
+	case c.ChangeNotices != nil:
+		return Result{Err: s.notices.change(c.ChangeNotices, s)}
 	case c.RecordAudit != nil:
 		return s.recordAudit(c.RecordAudit)
 	case c.OpenCluster != nil:

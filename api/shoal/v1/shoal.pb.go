@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 0}
 }
 
 type Network struct {
@@ -11178,6 +11178,427 @@ func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
 	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
+// Receiver is where the managers send messages about problems, or heartbeats. No call returns its address.
+type Receiver struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // webhook, slack, ntfy, telegram, mail or heartbeat
+	HeartbeatMs   int64                  `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	CreatedMs     int64                  `protobuf:"varint,4,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	Waiting       int32                  `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // messages that it hasn't taken yet
+	Error         string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`      // why the last attempt has failed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Receiver) Reset() {
+	*x = Receiver{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Receiver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Receiver) ProtoMessage() {}
+
+func (x *Receiver) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Receiver.ProtoReflect.Descriptor instead.
+func (*Receiver) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+}
+
+func (x *Receiver) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Receiver) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Receiver) GetHeartbeatMs() int64 {
+	if x != nil {
+		return x.HeartbeatMs
+	}
+	return 0
+}
+
+func (x *Receiver) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
+}
+
+func (x *Receiver) GetWaiting() int32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Receiver) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type CreateReceiverRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                             // a URL
+	HeartbeatMs   int64                  `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // 0: the receiver gets messages
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateReceiverRequest) Reset() {
+	*x = CreateReceiverRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateReceiverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateReceiverRequest) ProtoMessage() {}
+
+func (x *CreateReceiverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateReceiverRequest.ProtoReflect.Descriptor instead.
+func (*CreateReceiverRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+}
+
+func (x *CreateReceiverRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CreateReceiverRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *CreateReceiverRequest) GetHeartbeatMs() int64 {
+	if x != nil {
+		return x.HeartbeatMs
+	}
+	return 0
+}
+
+type CreateReceiverResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateReceiverResponse) Reset() {
+	*x = CreateReceiverResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateReceiverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateReceiverResponse) ProtoMessage() {}
+
+func (x *CreateReceiverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateReceiverResponse.ProtoReflect.Descriptor instead.
+func (*CreateReceiverResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+}
+
+type ListReceiversRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReceiversRequest) Reset() {
+	*x = ListReceiversRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReceiversRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReceiversRequest) ProtoMessage() {}
+
+func (x *ListReceiversRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReceiversRequest.ProtoReflect.Descriptor instead.
+func (*ListReceiversRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+}
+
+type ListReceiversResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Receivers     []*Receiver            `protobuf:"bytes,1,rep,name=receivers,proto3" json:"receivers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListReceiversResponse) Reset() {
+	*x = ListReceiversResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListReceiversResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListReceiversResponse) ProtoMessage() {}
+
+func (x *ListReceiversResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListReceiversResponse.ProtoReflect.Descriptor instead.
+func (*ListReceiversResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+}
+
+func (x *ListReceiversResponse) GetReceivers() []*Receiver {
+	if x != nil {
+		return x.Receivers
+	}
+	return nil
+}
+
+type TestReceiverRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestReceiverRequest) Reset() {
+	*x = TestReceiverRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestReceiverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestReceiverRequest) ProtoMessage() {}
+
+func (x *TestReceiverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestReceiverRequest.ProtoReflect.Descriptor instead.
+func (*TestReceiverRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+}
+
+func (x *TestReceiverRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type TestReceiverResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestReceiverResponse) Reset() {
+	*x = TestReceiverResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestReceiverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestReceiverResponse) ProtoMessage() {}
+
+func (x *TestReceiverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestReceiverResponse.ProtoReflect.Descriptor instead.
+func (*TestReceiverResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+}
+
+type RemoveReceiverRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveReceiverRequest) Reset() {
+	*x = RemoveReceiverRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveReceiverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveReceiverRequest) ProtoMessage() {}
+
+func (x *RemoveReceiverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveReceiverRequest.ProtoReflect.Descriptor instead.
+func (*RemoveReceiverRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+}
+
+func (x *RemoveReceiverRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type RemoveReceiverResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveReceiverResponse) Reset() {
+	*x = RemoveReceiverResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveReceiverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveReceiverResponse) ProtoMessage() {}
+
+func (x *RemoveReceiverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveReceiverResponse.ProtoReflect.Descriptor instead.
+func (*RemoveReceiverResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+}
+
 // ConnectNetwork attaches a running task or service, which goes on running.
 type ConnectNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11195,7 +11616,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11207,7 +11628,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11220,7 +11641,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -11289,7 +11710,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11301,7 +11722,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11314,7 +11735,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -11341,7 +11762,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11353,7 +11774,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11366,7 +11787,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -11393,7 +11814,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11405,7 +11826,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11418,7 +11839,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -11449,7 +11870,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11461,7 +11882,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11474,7 +11895,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -11527,7 +11948,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11539,7 +11960,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11552,7 +11973,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -11600,7 +12021,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11612,7 +12033,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11625,7 +12046,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -11658,7 +12079,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11670,7 +12091,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11683,7 +12104,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -11756,7 +12177,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11768,7 +12189,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11781,7 +12202,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -11821,7 +12242,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11833,7 +12254,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11846,7 +12267,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -11877,7 +12298,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11889,7 +12310,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11902,7 +12323,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -11991,7 +12412,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12003,7 +12424,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12016,7 +12437,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -12035,7 +12456,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12047,7 +12468,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12060,7 +12481,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -12079,7 +12500,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12091,7 +12512,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12104,7 +12525,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -12123,7 +12544,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12135,7 +12556,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12148,7 +12569,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -12168,7 +12589,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12180,7 +12601,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12193,7 +12614,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RemoveServiceResponse) GetBehind() []string {
@@ -12219,7 +12640,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12231,7 +12652,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12244,7 +12665,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -12312,7 +12733,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12324,7 +12745,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12337,7 +12758,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -12359,7 +12780,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12371,7 +12792,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12384,7 +12805,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -12424,7 +12845,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12436,7 +12857,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12449,7 +12870,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -12470,7 +12891,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12482,7 +12903,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12495,7 +12916,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -12527,7 +12948,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12539,7 +12960,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12552,7 +12973,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 type StartTaskRequest struct {
@@ -12568,7 +12989,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12580,7 +13001,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12593,7 +13014,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -12640,7 +13061,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12652,7 +13073,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12665,7 +13086,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -12685,7 +13106,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12697,7 +13118,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12710,7 +13131,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -12736,7 +13157,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12748,7 +13169,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12761,7 +13182,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -12785,7 +13206,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12797,7 +13218,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12810,7 +13231,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -12866,7 +13287,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12878,7 +13299,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12891,7 +13312,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -12925,7 +13346,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12937,7 +13358,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12950,7 +13371,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -12979,7 +13400,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12991,7 +13412,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13004,7 +13425,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -13044,7 +13465,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13056,7 +13477,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13069,7 +13490,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -13098,7 +13519,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13110,7 +13531,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13123,7 +13544,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -13244,7 +13665,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13256,7 +13677,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13269,7 +13690,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -13297,7 +13718,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13309,7 +13730,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13322,7 +13743,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -13355,7 +13776,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13367,7 +13788,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13380,7 +13801,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -13405,7 +13826,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13417,7 +13838,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13430,7 +13851,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Attached) GetId() string {
@@ -13484,7 +13905,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13496,7 +13917,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13509,7 +13930,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -13528,7 +13949,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13540,7 +13961,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13553,7 +13974,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -13572,7 +13993,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13584,7 +14005,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13597,7 +14018,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -13622,7 +14043,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13634,7 +14055,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13647,7 +14068,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -13708,7 +14129,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13720,7 +14141,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13733,7 +14154,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -13753,7 +14174,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13765,7 +14186,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13778,7 +14199,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -13803,7 +14224,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13815,7 +14236,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13828,7 +14249,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 type JoinNodeRequest struct {
@@ -13843,7 +14264,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13855,7 +14276,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13868,7 +14289,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -13915,7 +14336,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13927,7 +14348,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13940,7 +14361,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -14011,7 +14432,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14023,7 +14444,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14036,7 +14457,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -14069,7 +14490,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14081,7 +14502,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14094,7 +14515,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -14115,7 +14536,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14127,7 +14548,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14140,7 +14561,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -14168,7 +14589,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14180,7 +14601,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14193,7 +14614,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -14213,7 +14634,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14225,7 +14646,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14238,7 +14659,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -14266,7 +14687,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14278,7 +14699,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14291,7 +14712,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *Lock) GetKey() string {
@@ -14318,7 +14739,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14330,7 +14751,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14343,7 +14764,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -14361,7 +14782,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14373,7 +14794,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14386,7 +14807,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 type ShowTokenRequest struct {
@@ -14398,7 +14819,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14410,7 +14831,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14423,7 +14844,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -14445,7 +14866,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14457,7 +14878,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14470,7 +14891,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -14510,7 +14931,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14522,7 +14943,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14535,7 +14956,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -14554,7 +14975,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14566,7 +14987,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14579,7 +15000,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -14597,7 +15018,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14609,7 +15030,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14622,7 +15043,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 type ShowCAResponse struct {
@@ -14638,7 +15059,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14650,7 +15071,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14663,7 +15084,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -14710,7 +15131,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14722,7 +15143,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14735,7 +15156,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -14754,7 +15175,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14766,7 +15187,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14779,7 +15200,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -14797,7 +15218,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14809,7 +15230,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14822,7 +15243,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 type RotateCAResponse struct {
@@ -14834,7 +15255,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14846,7 +15267,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14859,7 +15280,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -14878,7 +15299,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14890,7 +15311,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14903,7 +15324,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -14924,7 +15345,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14936,7 +15357,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14949,7 +15370,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -14982,7 +15403,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14994,7 +15415,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15007,7 +15428,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -15026,7 +15447,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15038,7 +15459,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15051,7 +15472,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -15073,7 +15494,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15085,7 +15506,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15098,7 +15519,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -15138,7 +15559,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15150,7 +15571,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15163,7 +15584,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -15187,7 +15608,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15199,7 +15620,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15212,7 +15633,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -15245,7 +15666,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15257,7 +15678,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15270,7 +15691,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -15290,7 +15711,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15302,7 +15723,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15315,7 +15736,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -15341,7 +15762,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15353,7 +15774,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15366,7 +15787,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -15386,7 +15807,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15398,7 +15819,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15411,7 +15832,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -15436,7 +15857,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15448,7 +15869,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15461,7 +15882,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 type TaskBlobsRequest struct {
@@ -15474,7 +15895,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15486,7 +15907,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15499,7 +15920,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -15525,7 +15946,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15537,7 +15958,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15550,7 +15971,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -15572,7 +15993,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15584,7 +16005,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15597,7 +16018,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -15638,7 +16059,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15650,7 +16071,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15663,7 +16084,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -15696,7 +16117,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15708,7 +16129,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15721,7 +16142,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -15785,7 +16206,7 @@ type DeployNeed struct {
 
 func (x *DeployNeed) Reset() {
 	*x = DeployNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15797,7 +16218,7 @@ func (x *DeployNeed) String() string {
 func (*DeployNeed) ProtoMessage() {}
 
 func (x *DeployNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15810,7 +16231,7 @@ func (x *DeployNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeployNeed.ProtoReflect.Descriptor instead.
 func (*DeployNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *DeployNeed) GetService() string {
@@ -15852,7 +16273,7 @@ type NoteDeployRequest struct {
 
 func (x *NoteDeployRequest) Reset() {
 	*x = NoteDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15864,7 +16285,7 @@ func (x *NoteDeployRequest) String() string {
 func (*NoteDeployRequest) ProtoMessage() {}
 
 func (x *NoteDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15877,7 +16298,7 @@ func (x *NoteDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteDeployRequest.ProtoReflect.Descriptor instead.
 func (*NoteDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *NoteDeployRequest) GetStack() string {
@@ -15952,7 +16373,7 @@ type NoteDeployResponse struct {
 
 func (x *NoteDeployResponse) Reset() {
 	*x = NoteDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15964,7 +16385,7 @@ func (x *NoteDeployResponse) String() string {
 func (*NoteDeployResponse) ProtoMessage() {}
 
 func (x *NoteDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15977,7 +16398,7 @@ func (x *NoteDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteDeployResponse.ProtoReflect.Descriptor instead.
 func (*NoteDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *NoteDeployResponse) GetWarning() string {
@@ -15996,7 +16417,7 @@ type ShowFormerDeployRequest struct {
 
 func (x *ShowFormerDeployRequest) Reset() {
 	*x = ShowFormerDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16008,7 +16429,7 @@ func (x *ShowFormerDeployRequest) String() string {
 func (*ShowFormerDeployRequest) ProtoMessage() {}
 
 func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16021,7 +16442,7 @@ func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployRequest.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ShowFormerDeployRequest) GetStack() string {
@@ -16047,7 +16468,7 @@ type ShowFormerDeployResponse struct {
 
 func (x *ShowFormerDeployResponse) Reset() {
 	*x = ShowFormerDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16059,7 +16480,7 @@ func (x *ShowFormerDeployResponse) String() string {
 func (*ShowFormerDeployResponse) ProtoMessage() {}
 
 func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16072,7 +16493,7 @@ func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployResponse.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *ShowFormerDeployResponse) GetStack() string {
@@ -16142,7 +16563,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16154,7 +16575,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16167,7 +16588,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -16186,7 +16607,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16198,7 +16619,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16211,7 +16632,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -16234,7 +16655,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16246,7 +16667,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16259,7 +16680,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -16331,7 +16752,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16343,7 +16764,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16356,7 +16777,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -16498,7 +16919,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16510,7 +16931,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16523,7 +16944,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -16565,7 +16986,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16577,7 +16998,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16590,7 +17011,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -16684,7 +17105,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16696,7 +17117,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16709,7 +17130,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -17067,7 +17488,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17079,7 +17500,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17092,7 +17513,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *HeldImage) GetName() string {
@@ -17133,7 +17554,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17145,7 +17566,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17158,7 +17579,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -17185,7 +17606,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17197,7 +17618,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17210,7 +17631,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -17236,7 +17657,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17248,7 +17669,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17261,7 +17682,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -17288,7 +17709,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17300,7 +17721,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17313,7 +17734,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -17375,7 +17796,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17387,7 +17808,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17400,7 +17821,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -17426,7 +17847,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17438,7 +17859,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17451,7 +17872,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -17469,7 +17890,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17481,7 +17902,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17494,7 +17915,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 type ListImageNeedsResponse struct {
@@ -17506,7 +17927,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17518,7 +17939,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17531,7 +17952,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -17553,7 +17974,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17565,7 +17986,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17578,7 +17999,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -17618,7 +18039,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17630,7 +18051,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17643,7 +18064,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -17717,7 +18138,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17729,7 +18150,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17742,7 +18163,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -17860,7 +18281,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17872,7 +18293,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17885,7 +18306,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -18014,7 +18435,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18026,7 +18447,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18039,7 +18460,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -18101,7 +18522,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18113,7 +18534,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18126,7 +18547,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -18157,7 +18578,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18169,7 +18590,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18182,7 +18603,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -18241,7 +18662,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18253,7 +18674,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18266,7 +18687,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -18320,7 +18741,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18332,7 +18753,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18345,7 +18766,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -18372,7 +18793,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18384,7 +18805,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18397,7 +18818,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -18480,7 +18901,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18492,7 +18913,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18505,7 +18926,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -18580,7 +19001,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18592,7 +19013,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18605,7 +19026,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -18624,7 +19045,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18636,7 +19057,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18649,7 +19070,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -18668,7 +19089,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18680,7 +19101,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18693,7 +19114,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -18716,7 +19137,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18728,7 +19149,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18741,7 +19162,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -18780,7 +19201,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18792,7 +19213,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18805,7 +19226,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 type FlowsResponse struct {
@@ -18819,7 +19240,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18831,7 +19252,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18844,7 +19265,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -18884,7 +19305,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18896,7 +19317,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18909,7 +19330,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *EvidenceRequest) GetWatch() bool {
@@ -18961,7 +19382,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18973,7 +19394,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18986,7 +19407,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *EvidenceResponse) GetConnections() []*SeenConnection {
@@ -19054,7 +19475,7 @@ type SeenEnds struct {
 
 func (x *SeenEnds) Reset() {
 	*x = SeenEnds{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19066,7 +19487,7 @@ func (x *SeenEnds) String() string {
 func (*SeenEnds) ProtoMessage() {}
 
 func (x *SeenEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19079,7 +19500,7 @@ func (x *SeenEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenEnds.ProtoReflect.Descriptor instead.
 func (*SeenEnds) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *SeenEnds) GetProtocol() string {
@@ -19201,7 +19622,7 @@ type SeenConnection struct {
 
 func (x *SeenConnection) Reset() {
 	*x = SeenConnection{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19213,7 +19634,7 @@ func (x *SeenConnection) String() string {
 func (*SeenConnection) ProtoMessage() {}
 
 func (x *SeenConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19226,7 +19647,7 @@ func (x *SeenConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenConnection.ProtoReflect.Descriptor instead.
 func (*SeenConnection) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *SeenConnection) GetEnds() *SeenEnds {
@@ -19315,7 +19736,7 @@ type SeenWay struct {
 
 func (x *SeenWay) Reset() {
 	*x = SeenWay{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19327,7 +19748,7 @@ func (x *SeenWay) String() string {
 func (*SeenWay) ProtoMessage() {}
 
 func (x *SeenWay) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19340,7 +19761,7 @@ func (x *SeenWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenWay.ProtoReflect.Descriptor instead.
 func (*SeenWay) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *SeenWay) GetLast() *SeenConnection {
@@ -19411,7 +19832,7 @@ type AttemptRequest struct {
 
 func (x *AttemptRequest) Reset() {
 	*x = AttemptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19423,7 +19844,7 @@ func (x *AttemptRequest) String() string {
 func (*AttemptRequest) ProtoMessage() {}
 
 func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19436,7 +19857,7 @@ func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRequest.ProtoReflect.Descriptor instead.
 func (*AttemptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *AttemptRequest) GetTask() string {
@@ -19525,7 +19946,7 @@ type AttemptResponse struct {
 
 func (x *AttemptResponse) Reset() {
 	*x = AttemptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19537,7 +19958,7 @@ func (x *AttemptResponse) String() string {
 func (*AttemptResponse) ProtoMessage() {}
 
 func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19550,7 +19971,7 @@ func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse.ProtoReflect.Descriptor instead.
 func (*AttemptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *AttemptResponse) GetResults() []*AttemptResponse_Result {
@@ -19576,7 +19997,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19588,7 +20009,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19601,7 +20022,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -19678,7 +20099,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19690,7 +20111,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19703,7 +20124,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -19814,7 +20235,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19826,7 +20247,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19839,7 +20260,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -19865,7 +20286,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19877,7 +20298,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19890,7 +20311,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -19914,7 +20335,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19926,7 +20347,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19939,7 +20360,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -20003,7 +20424,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20015,7 +20436,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20028,7 +20449,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -20158,7 +20579,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20170,7 +20591,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20183,7 +20604,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 type TasksResponse struct {
@@ -20195,7 +20616,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20207,7 +20628,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20220,7 +20641,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -20240,7 +20661,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20252,7 +20673,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20265,7 +20686,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -20293,7 +20714,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20305,7 +20726,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20318,7 +20739,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -20371,7 +20792,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20383,7 +20804,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20396,7 +20817,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -20527,7 +20948,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20539,7 +20960,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20552,7 +20973,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -20570,7 +20991,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20582,7 +21003,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20595,7 +21016,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 type RegistryLoginRequest struct {
@@ -20607,7 +21028,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20619,7 +21040,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20632,7 +21053,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -20650,7 +21071,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20662,7 +21083,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20675,7 +21096,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 type VolumeKeepRequest struct {
@@ -20687,7 +21108,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20699,7 +21120,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20712,7 +21133,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -20730,7 +21151,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20742,7 +21163,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20755,7 +21176,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 type StatsRequest struct {
@@ -20768,7 +21189,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20780,7 +21201,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20793,7 +21214,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -20822,7 +21243,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20834,7 +21255,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20847,7 +21268,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -20887,7 +21308,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20899,7 +21320,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20912,7 +21333,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -20933,7 +21354,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20945,7 +21366,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20958,7 +21379,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -20998,7 +21419,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21010,7 +21431,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21023,7 +21444,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -21122,7 +21543,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21134,7 +21555,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21147,7 +21568,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -21172,7 +21593,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21184,7 +21605,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21197,7 +21618,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 type ExecResponse struct {
@@ -21214,7 +21635,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21226,7 +21647,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21239,7 +21660,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -21312,7 +21733,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21324,7 +21745,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21337,7 +21758,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -21397,7 +21818,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21409,7 +21830,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21422,7 +21843,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -21486,7 +21907,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21498,7 +21919,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21511,7 +21932,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *CopySource) GetPath() string {
@@ -21549,7 +21970,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21561,7 +21982,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21574,7 +21995,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -21649,7 +22070,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21661,7 +22082,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21674,7 +22095,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -21768,7 +22189,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21780,7 +22201,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21793,7 +22214,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -21835,7 +22256,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21847,7 +22268,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21860,7 +22281,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -21888,7 +22309,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21900,7 +22321,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21913,7 +22334,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -21945,7 +22366,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21957,7 +22378,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21970,7 +22391,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 type PauseRequest struct {
@@ -21983,7 +22404,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21995,7 +22416,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22008,7 +22429,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -22033,7 +22454,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22045,7 +22466,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22058,7 +22479,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 type LimitRequest struct {
@@ -22071,7 +22492,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22083,7 +22504,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22096,7 +22517,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -22121,7 +22542,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22133,7 +22554,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22146,7 +22567,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 type ChangesRequest struct {
@@ -22158,7 +22579,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22170,7 +22591,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22183,7 +22604,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -22202,7 +22623,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22214,7 +22635,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22227,7 +22648,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -22246,7 +22667,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22258,7 +22679,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22271,7 +22692,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -22290,7 +22711,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22302,7 +22723,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22315,7 +22736,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -22339,7 +22760,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22351,7 +22772,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22364,7 +22785,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -22418,7 +22839,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22430,7 +22851,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22443,7 +22864,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -22463,7 +22884,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22475,7 +22896,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22488,7 +22909,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -22514,7 +22935,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22526,7 +22947,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22539,7 +22960,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -22558,7 +22979,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22570,7 +22991,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22583,7 +23004,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -22602,7 +23023,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22614,7 +23035,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22627,7 +23048,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -22645,7 +23066,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22657,7 +23078,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22670,7 +23091,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 type SaveSnapshotResponse struct {
@@ -22682,7 +23103,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22694,7 +23115,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22707,7 +23128,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -22735,7 +23156,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22747,7 +23168,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22760,7 +23181,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *Image) GetName() string {
@@ -22841,7 +23262,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22853,7 +23274,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22866,7 +23287,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 type ImageListResponse struct {
@@ -22879,7 +23300,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22891,7 +23312,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22904,7 +23325,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -22932,7 +23353,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22944,7 +23365,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22957,7 +23378,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -22994,7 +23415,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23006,7 +23427,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23019,7 +23440,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -23070,7 +23491,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23082,7 +23503,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23095,7 +23516,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -23136,7 +23557,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23148,7 +23569,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23161,7 +23582,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -23189,7 +23610,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23201,7 +23622,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23214,7 +23635,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -23251,7 +23672,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23263,7 +23684,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23276,7 +23697,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -23315,7 +23736,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23327,7 +23748,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23340,7 +23761,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -23390,7 +23811,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23402,7 +23823,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23415,7 +23836,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -23456,7 +23877,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23468,7 +23889,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23481,7 +23902,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -23510,7 +23931,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23522,7 +23943,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23535,7 +23956,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -23575,7 +23996,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23587,7 +24008,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23600,7 +24021,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -23620,7 +24041,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23632,7 +24053,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23645,7 +24066,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -23672,7 +24093,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23684,7 +24105,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23697,7 +24118,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -23723,7 +24144,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23735,7 +24156,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23748,7 +24169,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -23769,7 +24190,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23781,7 +24202,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23794,7 +24215,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -23819,7 +24240,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23831,7 +24252,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23844,7 +24265,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
 }
 
 type ImageSaveRequest struct {
@@ -23856,7 +24277,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23868,7 +24289,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23881,7 +24302,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -23900,7 +24321,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23912,7 +24333,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23925,7 +24346,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -23947,7 +24368,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23959,7 +24380,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23972,7 +24393,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -24016,7 +24437,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24028,7 +24449,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24041,7 +24462,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -24090,7 +24511,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24102,7 +24523,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24115,7 +24536,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -24157,7 +24578,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24169,7 +24590,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24182,7 +24603,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
 }
 
 func (x *Volume) GetName() string {
@@ -24264,7 +24685,7 @@ type StatPathRequest struct {
 
 func (x *StatPathRequest) Reset() {
 	*x = StatPathRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24276,7 +24697,7 @@ func (x *StatPathRequest) String() string {
 func (*StatPathRequest) ProtoMessage() {}
 
 func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24289,7 +24710,7 @@ func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathRequest.ProtoReflect.Descriptor instead.
 func (*StatPathRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
 }
 
 func (x *StatPathRequest) GetPath() string {
@@ -24308,7 +24729,7 @@ type StatPathResponse struct {
 
 func (x *StatPathResponse) Reset() {
 	*x = StatPathResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24320,7 +24741,7 @@ func (x *StatPathResponse) String() string {
 func (*StatPathResponse) ProtoMessage() {}
 
 func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24333,7 +24754,7 @@ func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathResponse.ProtoReflect.Descriptor instead.
 func (*StatPathResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
 }
 
 func (x *StatPathResponse) GetKind() string {
@@ -24353,7 +24774,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24365,7 +24786,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24378,7 +24799,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -24408,7 +24829,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24420,7 +24841,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24433,7 +24854,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -24483,7 +24904,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24495,7 +24916,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24508,7 +24929,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -24548,7 +24969,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24560,7 +24981,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24573,7 +24994,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -24593,7 +25014,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24605,7 +25026,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24618,7 +25039,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -24643,7 +25064,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24655,7 +25076,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24668,7 +25089,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
 }
 
 type VolumeExportRequest struct {
@@ -24682,7 +25103,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24694,7 +25115,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24707,7 +25128,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -24744,7 +25165,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24756,7 +25177,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24769,7 +25190,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -24817,7 +25238,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24829,7 +25250,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24842,7 +25263,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -24867,7 +25288,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24879,7 +25300,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24892,7 +25313,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
 }
 
 type VolumeReadRequest struct {
@@ -24908,7 +25329,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24920,7 +25341,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24933,7 +25354,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -24981,7 +25402,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24993,7 +25414,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25006,7 +25427,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -25035,7 +25456,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25047,7 +25468,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25060,7 +25481,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -25094,7 +25515,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25106,7 +25527,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25119,7 +25540,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -25137,7 +25558,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25149,7 +25570,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25162,7 +25583,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
 }
 
 type InfoRequest struct {
@@ -25173,7 +25594,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25185,7 +25606,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25198,7 +25619,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
 }
 
 type InfoResponse struct {
@@ -25240,7 +25661,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25252,7 +25673,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25265,7 +25686,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -25492,7 +25913,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25504,7 +25925,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25517,7 +25938,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
 }
 
 func (x *Machine) GetSystem() string {
@@ -25578,7 +25999,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25590,7 +26011,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25603,7 +26024,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -25712,7 +26133,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25724,7 +26145,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25737,7 +26158,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -25807,7 +26228,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25819,7 +26240,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25832,7 +26253,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -25909,7 +26330,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25921,7 +26342,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25934,7 +26355,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{370}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -25969,7 +26390,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25981,7 +26402,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25994,7 +26415,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{371}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -26019,7 +26440,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26031,7 +26452,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26044,7 +26465,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{372}
 }
 
 type DoctorRequest struct {
@@ -26055,7 +26476,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26067,7 +26488,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26080,7 +26501,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{373}
 }
 
 type DoctorResponse struct {
@@ -26093,7 +26514,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26105,7 +26526,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26118,7 +26539,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -26147,7 +26568,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26159,7 +26580,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26172,7 +26593,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{375}
 }
 
 func (x *MeshNode) GetKey() []byte {
@@ -26213,7 +26634,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26225,7 +26646,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26238,7 +26659,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{376}
 }
 
 func (x *Way) GetNode() string {
@@ -26306,7 +26727,7 @@ type EnableMeshRequest struct {
 
 func (x *EnableMeshRequest) Reset() {
 	*x = EnableMeshRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26318,7 +26739,7 @@ func (x *EnableMeshRequest) String() string {
 func (*EnableMeshRequest) ProtoMessage() {}
 
 func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26331,7 +26752,7 @@ func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
 func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377}
 }
 
 func (x *EnableMeshRequest) GetLook() bool {
@@ -26350,7 +26771,7 @@ type EnableMeshResponse struct {
 
 func (x *EnableMeshResponse) Reset() {
 	*x = EnableMeshResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26362,7 +26783,7 @@ func (x *EnableMeshResponse) String() string {
 func (*EnableMeshResponse) ProtoMessage() {}
 
 func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26375,7 +26796,7 @@ func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378}
 }
 
 func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
@@ -26396,7 +26817,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26408,7 +26829,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26449,7 +26870,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26461,7 +26882,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26506,7 +26927,7 @@ type Runs_Run struct {
 
 func (x *Runs_Run) Reset() {
 	*x = Runs_Run{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26518,7 +26939,7 @@ func (x *Runs_Run) String() string {
 func (*Runs_Run) ProtoMessage() {}
 
 func (x *Runs_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26600,7 +27021,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26612,7 +27033,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26695,7 +27116,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26707,7 +27128,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26747,7 +27168,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26759,7 +27180,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26801,7 +27222,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26813,7 +27234,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26868,7 +27289,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26880,7 +27301,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26927,7 +27348,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26939,7 +27360,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26979,7 +27400,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26991,7 +27412,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27033,7 +27454,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27045,7 +27466,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[411]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27058,7 +27479,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -27101,7 +27522,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27113,7 +27534,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[413]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27126,7 +27547,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -27167,7 +27588,7 @@ type AssignmentsResponse_Dismissal struct {
 
 func (x *AssignmentsResponse_Dismissal) Reset() {
 	*x = AssignmentsResponse_Dismissal{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27179,7 +27600,7 @@ func (x *AssignmentsResponse_Dismissal) String() string {
 func (*AssignmentsResponse_Dismissal) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27192,7 +27613,7 @@ func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Dismissal.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Dismissal) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 0}
 }
 
 func (x *AssignmentsResponse_Dismissal) GetTask() string {
@@ -27219,7 +27640,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27231,7 +27652,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27244,7 +27665,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 1}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -27272,7 +27693,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27284,7 +27705,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27297,7 +27718,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229, 6}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 6}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -27339,7 +27760,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27351,7 +27772,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27364,7 +27785,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -27444,7 +27865,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27456,7 +27877,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27469,7 +27890,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -27523,7 +27944,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27535,7 +27956,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27548,7 +27969,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -27600,7 +28021,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27612,7 +28033,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[427]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27625,7 +28046,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -27674,7 +28095,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27686,7 +28107,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27699,7 +28120,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -27729,7 +28150,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27741,7 +28162,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27754,7 +28175,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -27800,7 +28221,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27812,7 +28233,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[430]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27825,7 +28246,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -27892,7 +28313,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27904,7 +28325,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27917,7 +28338,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -27966,7 +28387,7 @@ type AttemptResponse_Result struct {
 
 func (x *AttemptResponse_Result) Reset() {
 	*x = AttemptResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27978,7 +28399,7 @@ func (x *AttemptResponse_Result) String() string {
 func (*AttemptResponse_Result) ProtoMessage() {}
 
 func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27991,7 +28412,7 @@ func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse_Result.ProtoReflect.Descriptor instead.
 func (*AttemptResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
 }
 
 func (x *AttemptResponse_Result) GetNumber() uint32 {
@@ -28029,7 +28450,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28041,7 +28462,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28054,7 +28475,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -28111,7 +28532,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28123,7 +28544,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28136,7 +28557,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -28200,7 +28621,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28212,7 +28633,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28225,7 +28646,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -28410,7 +28831,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[447]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28422,7 +28843,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[447]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28435,7 +28856,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -28479,7 +28900,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[448]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28491,7 +28912,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[448]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28504,7 +28925,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -28553,7 +28974,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28565,7 +28986,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28578,7 +28999,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -28615,7 +29036,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28627,7 +29048,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28640,7 +29061,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -28701,7 +29122,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28713,7 +29134,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28726,7 +29147,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -28844,7 +29265,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28856,7 +29277,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28869,7 +29290,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -28901,7 +29322,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[445]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28913,7 +29334,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[445]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28926,7 +29347,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -28988,7 +29409,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29000,7 +29421,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29013,7 +29434,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -29044,7 +29465,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29056,7 +29477,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29069,7 +29490,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -29129,7 +29550,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29141,7 +29562,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29154,7 +29575,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -29216,7 +29637,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[464]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29228,7 +29649,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[464]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29241,7 +29662,7 @@ func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378, 0}
 }
 
 func (x *EnableMeshResponse_Outside) GetNode() string {
@@ -30409,7 +30830,29 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\taddresses\x18\x01 \x03(\v2\x11.shoal.v1.AddressR\taddresses\"(\n" +
 	"\x14RemoveAddressRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\"\x17\n" +
-	"\x15RemoveAddressResponse\"\xcd\x01\n" +
+	"\x15RemoveAddressResponse\"\xa4\x01\n" +
+	"\bReceiver\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12!\n" +
+	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\x04 \x01(\x03R\tcreatedMs\x12\x18\n" +
+	"\awaiting\x18\x05 \x01(\x05R\awaiting\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"h\n" +
+	"\x15CreateReceiverRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12!\n" +
+	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\"\x18\n" +
+	"\x16CreateReceiverResponse\"\x16\n" +
+	"\x14ListReceiversRequest\"I\n" +
+	"\x15ListReceiversResponse\x120\n" +
+	"\treceivers\x18\x01 \x03(\v2\x12.shoal.v1.ReceiverR\treceivers\")\n" +
+	"\x13TestReceiverRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
+	"\x14TestReceiverResponse\"+\n" +
+	"\x15RemoveReceiverRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x18\n" +
+	"\x16RemoveReceiverResponse\"\xcd\x01\n" +
 	"\x15ConnectNetworkRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x18\n" +
@@ -31812,7 +32255,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aoutside\x18\x01 \x03(\v2$.shoal.v1.EnableMeshResponse.OutsideR\aoutside\x1a/\n" +
 	"\aOutside\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03why\x18\x02 \x01(\tR\x03why2\x8a7\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why2\xd59\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -31825,7 +32268,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rUpdateAddress\x12\x1e.shoal.v1.UpdateAddressRequest\x1a\x1f.shoal.v1.UpdateAddressResponse\x12J\n" +
 	"\vMoveAddress\x12\x1c.shoal.v1.MoveAddressRequest\x1a\x1d.shoal.v1.MoveAddressResponse\x12P\n" +
 	"\rListAddresses\x12\x1e.shoal.v1.ListAddressesRequest\x1a\x1f.shoal.v1.ListAddressesResponse\x12P\n" +
-	"\rRemoveAddress\x12\x1e.shoal.v1.RemoveAddressRequest\x1a\x1f.shoal.v1.RemoveAddressResponse\x12P\n" +
+	"\rRemoveAddress\x12\x1e.shoal.v1.RemoveAddressRequest\x1a\x1f.shoal.v1.RemoveAddressResponse\x12S\n" +
+	"\x0eCreateReceiver\x12\x1f.shoal.v1.CreateReceiverRequest\x1a .shoal.v1.CreateReceiverResponse\x12P\n" +
+	"\rListReceivers\x12\x1e.shoal.v1.ListReceiversRequest\x1a\x1f.shoal.v1.ListReceiversResponse\x12M\n" +
+	"\fTestReceiver\x12\x1d.shoal.v1.TestReceiverRequest\x1a\x1e.shoal.v1.TestReceiverResponse\x12S\n" +
+	"\x0eRemoveReceiver\x12\x1f.shoal.v1.RemoveReceiverRequest\x1a .shoal.v1.RemoveReceiverResponse\x12P\n" +
 	"\rCreateService\x12\x1e.shoal.v1.CreateServiceRequest\x1a\x1f.shoal.v1.CreateServiceResponse\x12P\n" +
 	"\rUpdateService\x12\x1e.shoal.v1.UpdateServiceRequest\x1a\x1f.shoal.v1.UpdateServiceResponse\x12M\n" +
 	"\fListServices\x12\x1d.shoal.v1.ListServicesRequest\x1a\x1e.shoal.v1.ListServicesResponse\x12P\n" +
@@ -32001,7 +32448,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 456)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 465)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -32142,340 +32589,349 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*ListAddressesResponse)(nil),             // 136: shoal.v1.ListAddressesResponse
 	(*RemoveAddressRequest)(nil),              // 137: shoal.v1.RemoveAddressRequest
 	(*RemoveAddressResponse)(nil),             // 138: shoal.v1.RemoveAddressResponse
-	(*ConnectNetworkRequest)(nil),             // 139: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 140: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 141: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 142: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 143: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 144: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 145: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 146: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 147: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 148: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 149: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 150: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 151: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 152: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 153: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 154: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 155: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 156: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 157: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 158: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 159: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 160: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 161: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 162: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 163: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 164: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 165: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 166: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 167: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 168: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 169: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 170: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 171: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 172: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 173: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 174: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 175: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 176: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 177: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 178: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 179: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 180: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 181: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 182: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 183: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 184: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 185: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 186: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 187: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 188: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 189: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 190: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 191: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 192: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 193: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 194: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 195: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 196: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 197: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 198: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 199: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 200: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 201: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 202: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 203: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 204: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 205: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 206: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 207: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 208: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 209: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 210: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 211: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 212: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 213: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 214: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 215: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 216: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 217: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 218: shoal.v1.Change
-	(*DeployNeed)(nil),                        // 219: shoal.v1.DeployNeed
-	(*NoteDeployRequest)(nil),                 // 220: shoal.v1.NoteDeployRequest
-	(*NoteDeployResponse)(nil),                // 221: shoal.v1.NoteDeployResponse
-	(*ShowFormerDeployRequest)(nil),           // 222: shoal.v1.ShowFormerDeployRequest
-	(*ShowFormerDeployResponse)(nil),          // 223: shoal.v1.ShowFormerDeployResponse
-	(*CheckChangesRequest)(nil),               // 224: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 225: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 226: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 227: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 228: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 229: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 230: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 231: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 232: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 233: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 234: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 235: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 236: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 237: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 238: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 239: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 240: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 241: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 242: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 243: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 244: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 245: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 246: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 247: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 248: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 249: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 250: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 251: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 252: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 253: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 254: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 255: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 256: shoal.v1.FlowsResponse
-	(*EvidenceRequest)(nil),                   // 257: shoal.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),                  // 258: shoal.v1.EvidenceResponse
-	(*SeenEnds)(nil),                          // 259: shoal.v1.SeenEnds
-	(*SeenConnection)(nil),                    // 260: shoal.v1.SeenConnection
-	(*SeenWay)(nil),                           // 261: shoal.v1.SeenWay
-	(*AttemptRequest)(nil),                    // 262: shoal.v1.AttemptRequest
-	(*AttemptResponse)(nil),                   // 263: shoal.v1.AttemptResponse
-	(*Flow)(nil),                              // 264: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 265: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 266: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 267: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 268: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 269: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 270: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 271: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 272: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 273: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 274: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 275: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 276: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 277: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 278: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 279: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 280: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 281: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 282: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 283: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 284: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 285: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 286: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 287: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 288: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 289: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 290: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 291: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 292: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 293: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 294: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 295: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 296: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 297: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 298: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 299: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 300: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 301: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 302: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 303: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 304: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 305: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 306: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 307: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 308: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 309: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 310: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 311: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 312: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 313: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 314: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 315: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 316: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 317: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 318: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 319: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 320: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 321: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 322: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 323: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 324: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 325: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 326: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 327: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 328: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 329: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 330: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 331: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 332: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 333: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 334: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 335: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 336: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 337: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 338: shoal.v1.Volume
-	(*StatPathRequest)(nil),                   // 339: shoal.v1.StatPathRequest
-	(*StatPathResponse)(nil),                  // 340: shoal.v1.StatPathResponse
-	(*VolumeListRequest)(nil),                 // 341: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 342: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 343: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 344: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 345: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 346: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 347: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 348: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 349: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 350: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 351: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 352: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 353: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 354: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 355: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 356: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 357: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 358: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 359: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 360: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 361: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 362: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 363: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 364: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 365: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 366: shoal.v1.DoctorResponse
-	(*MeshNode)(nil),                          // 367: shoal.v1.MeshNode
-	(*Way)(nil),                               // 368: shoal.v1.Way
-	(*EnableMeshRequest)(nil),                 // 369: shoal.v1.EnableMeshRequest
-	(*EnableMeshResponse)(nil),                // 370: shoal.v1.EnableMeshResponse
-	nil,                                       // 371: shoal.v1.Network.LabelsEntry
-	nil,                                       // 372: shoal.v1.Network.OptionsEntry
-	nil,                                       // 373: shoal.v1.Network.ReservedEntry
-	nil,                                       // 374: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 375: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 376: shoal.v1.Network.ParentsEntry
-	nil,                                       // 377: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 378: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 379: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 380: shoal.v1.LANReport.Taken
-	nil,                                       // 381: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 382: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 383: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 384: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 385: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 386: shoal.v1.ServiceSpec.LabelsEntry
-	(*Runs_Run)(nil),                          // 387: shoal.v1.Runs.Run
-	(*Outside_Server)(nil),                    // 388: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 389: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 390: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 391: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 392: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 393: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 394: shoal.v1.NameScope.Private
-	nil,                                       // 395: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 396: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 397: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 398: shoal.v1.AskedNetwork.OptionsEntry
-	nil,                                       // 399: shoal.v1.User.QuotaEntry
-	nil,                                       // 400: shoal.v1.User.UsedEntry
-	nil,                                       // 401: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 402: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 403: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 404: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 405: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 406: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 407: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 408: shoal.v1.Event.AttributesEntry
-	nil,                                       // 409: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 410: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	nil,                                       // 411: shoal.v1.JoinNodeResponse.SubnetsEntry
-	(*ShowCAResponse_Root)(nil),               // 412: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 413: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 414: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Dismissal)(nil),     // 415: shoal.v1.AssignmentsResponse.Dismissal
-	(*AssignmentsResponse_Hosts)(nil),         // 416: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 417: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 418: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 419: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 420: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 421: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 422: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 423: shoal.v1.ReportRequest.Fault
-	nil,                                       // 424: shoal.v1.ReportRequest.StorageEntry
-	(*CheckEndpointsRequest_Claim)(nil),       // 425: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 426: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 427: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 428: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 429: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 430: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 431: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 432: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 433: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*AttemptResponse_Result)(nil),            // 434: shoal.v1.AttemptResponse.Result
-	(*TraceResponse_Step)(nil),                // 435: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 436: shoal.v1.LocalTask.Check
-	nil,                                       // 437: shoal.v1.LocalTask.LogOptionsEntry
-	(*StatsResponse_Task)(nil),                // 438: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 439: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 440: shoal.v1.StatsResponse.Machine
-	nil,                                       // 441: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 442: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 443: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 444: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 445: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 446: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 447: shoal.v1.ChangesResponse.Change
-	nil,                                       // 448: shoal.v1.Image.LabelsEntry
-	nil,                                       // 449: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 450: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 451: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 452: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 453: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 454: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 455: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 456: shoal.v1.EnableMeshResponse.Outside
+	(*Receiver)(nil),                          // 139: shoal.v1.Receiver
+	(*CreateReceiverRequest)(nil),             // 140: shoal.v1.CreateReceiverRequest
+	(*CreateReceiverResponse)(nil),            // 141: shoal.v1.CreateReceiverResponse
+	(*ListReceiversRequest)(nil),              // 142: shoal.v1.ListReceiversRequest
+	(*ListReceiversResponse)(nil),             // 143: shoal.v1.ListReceiversResponse
+	(*TestReceiverRequest)(nil),               // 144: shoal.v1.TestReceiverRequest
+	(*TestReceiverResponse)(nil),              // 145: shoal.v1.TestReceiverResponse
+	(*RemoveReceiverRequest)(nil),             // 146: shoal.v1.RemoveReceiverRequest
+	(*RemoveReceiverResponse)(nil),            // 147: shoal.v1.RemoveReceiverResponse
+	(*ConnectNetworkRequest)(nil),             // 148: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 149: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 150: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 151: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 152: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 153: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 154: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 155: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 156: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 157: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 158: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 159: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 160: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 161: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 162: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 163: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 164: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 165: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 166: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 167: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 168: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 169: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 170: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 171: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 172: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 173: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 174: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 175: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 176: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 177: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 178: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 179: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 180: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 181: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 182: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 183: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 184: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 185: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 186: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 187: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 188: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 189: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 190: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 191: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 192: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 193: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 194: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 195: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 196: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 197: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 198: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 199: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 200: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 201: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 202: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 203: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 204: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 205: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 206: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 207: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 208: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 209: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 210: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 211: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 212: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 213: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 214: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 215: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 216: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 217: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 218: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 219: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 220: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 221: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 222: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 223: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 224: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 225: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 226: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 227: shoal.v1.Change
+	(*DeployNeed)(nil),                        // 228: shoal.v1.DeployNeed
+	(*NoteDeployRequest)(nil),                 // 229: shoal.v1.NoteDeployRequest
+	(*NoteDeployResponse)(nil),                // 230: shoal.v1.NoteDeployResponse
+	(*ShowFormerDeployRequest)(nil),           // 231: shoal.v1.ShowFormerDeployRequest
+	(*ShowFormerDeployResponse)(nil),          // 232: shoal.v1.ShowFormerDeployResponse
+	(*CheckChangesRequest)(nil),               // 233: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 234: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 235: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 236: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 237: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 238: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 239: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 240: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 241: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 242: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 243: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 244: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 245: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 246: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 247: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 248: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 249: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 250: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 251: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 252: shoal.v1.VolumeMove
+	(*VolumeWarning)(nil),                     // 253: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 254: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 255: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 256: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 257: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 258: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 259: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 260: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 261: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 262: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 263: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 264: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 265: shoal.v1.FlowsResponse
+	(*EvidenceRequest)(nil),                   // 266: shoal.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),                  // 267: shoal.v1.EvidenceResponse
+	(*SeenEnds)(nil),                          // 268: shoal.v1.SeenEnds
+	(*SeenConnection)(nil),                    // 269: shoal.v1.SeenConnection
+	(*SeenWay)(nil),                           // 270: shoal.v1.SeenWay
+	(*AttemptRequest)(nil),                    // 271: shoal.v1.AttemptRequest
+	(*AttemptResponse)(nil),                   // 272: shoal.v1.AttemptResponse
+	(*Flow)(nil),                              // 273: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 274: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 275: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 276: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 277: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 278: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 279: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 280: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 281: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 282: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 283: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 284: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 285: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 286: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 287: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 288: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 289: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 290: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 291: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 292: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 293: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 294: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 295: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 296: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 297: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 298: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 299: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 300: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 301: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 302: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 303: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 304: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 305: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 306: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 307: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 308: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 309: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 310: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 311: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 312: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 313: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 314: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 315: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 316: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 317: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 318: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 319: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 320: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 321: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 322: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 323: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 324: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 325: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 326: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 327: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 328: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 329: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 330: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 331: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 332: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 333: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 334: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 335: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 336: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 337: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 338: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 339: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 340: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 341: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 342: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 343: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 344: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 345: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 346: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 347: shoal.v1.Volume
+	(*StatPathRequest)(nil),                   // 348: shoal.v1.StatPathRequest
+	(*StatPathResponse)(nil),                  // 349: shoal.v1.StatPathResponse
+	(*VolumeListRequest)(nil),                 // 350: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 351: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 352: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 353: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 354: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 355: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 356: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 357: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 358: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 359: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 360: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 361: shoal.v1.VolumeReadResponse
+	(*RestoreSnapshotRequest)(nil),            // 362: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 363: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 364: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 365: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 366: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 367: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 368: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 369: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 370: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 371: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 372: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 373: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 374: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 375: shoal.v1.DoctorResponse
+	(*MeshNode)(nil),                          // 376: shoal.v1.MeshNode
+	(*Way)(nil),                               // 377: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 378: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 379: shoal.v1.EnableMeshResponse
+	nil,                                       // 380: shoal.v1.Network.LabelsEntry
+	nil,                                       // 381: shoal.v1.Network.OptionsEntry
+	nil,                                       // 382: shoal.v1.Network.ReservedEntry
+	nil,                                       // 383: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 384: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 385: shoal.v1.Network.ParentsEntry
+	nil,                                       // 386: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 387: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 388: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 389: shoal.v1.LANReport.Taken
+	nil,                                       // 390: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 391: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 392: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 393: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 394: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 395: shoal.v1.ServiceSpec.LabelsEntry
+	(*Runs_Run)(nil),                          // 396: shoal.v1.Runs.Run
+	(*Outside_Server)(nil),                    // 397: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 398: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 399: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 400: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 401: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 402: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 403: shoal.v1.NameScope.Private
+	nil,                                       // 404: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 405: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 406: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 407: shoal.v1.AskedNetwork.OptionsEntry
+	nil,                                       // 408: shoal.v1.User.QuotaEntry
+	nil,                                       // 409: shoal.v1.User.UsedEntry
+	nil,                                       // 410: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 411: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 412: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 413: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 414: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 415: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 416: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 417: shoal.v1.Event.AttributesEntry
+	nil,                                       // 418: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 419: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	nil,                                       // 420: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 421: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 422: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 423: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Dismissal)(nil),     // 424: shoal.v1.AssignmentsResponse.Dismissal
+	(*AssignmentsResponse_Hosts)(nil),         // 425: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 426: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 427: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 428: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 429: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 430: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 431: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 432: shoal.v1.ReportRequest.Fault
+	nil,                                       // 433: shoal.v1.ReportRequest.StorageEntry
+	(*CheckEndpointsRequest_Claim)(nil),       // 434: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 435: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 436: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 437: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 438: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 439: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 440: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 441: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 442: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*AttemptResponse_Result)(nil),            // 443: shoal.v1.AttemptResponse.Result
+	(*TraceResponse_Step)(nil),                // 444: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 445: shoal.v1.LocalTask.Check
+	nil,                                       // 446: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 447: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 448: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 449: shoal.v1.StatsResponse.Machine
+	nil,                                       // 450: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 451: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 452: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 453: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 454: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 455: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 456: shoal.v1.ChangesResponse.Change
+	nil,                                       // 457: shoal.v1.Image.LabelsEntry
+	nil,                                       // 458: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 459: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 460: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 461: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 462: shoal.v1.VolumeReadResponse.LabelsEntry
+	(*DoctorResponse_Check)(nil),              // 463: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 464: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 465: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	371, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	372, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	373, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	374, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	375, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	376, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	380, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	381, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	382, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	383, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	384, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	385, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
 	79,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
-	377, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	378, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	386, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	387, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
 	114, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	379, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	380, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	388, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	389, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 12: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	381, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	390, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 14: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 15: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 16: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -32483,12 +32939,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 18: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 19: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 20: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	382, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	391, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 22: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	383, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	384, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	385, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	386, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	392, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	393, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	394, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	395, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 27: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 28: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 29: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -32496,9 +32952,9 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	46,  // 31: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
 	46,  // 32: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
 	45,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	387, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
-	388, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	390, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	396, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
+	397, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	399, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
 	26,  // 37: shoal.v1.Proxy.closed:type_name -> shoal.v1.ClosedPath
 	25,  // 38: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
 	30,  // 39: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
@@ -32508,8 +32964,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	28,  // 43: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	27,  // 44: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	28,  // 45: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	391, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	393, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	400, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	402, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	21,  // 48: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	48,  // 49: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	48,  // 50: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -32525,8 +32981,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	24,  // 60: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
 	23,  // 61: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
 	22,  // 62: shoal.v1.Service.runs:type_name -> shoal.v1.Runs
-	394, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	395, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	403, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	404, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	54,  // 65: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	54,  // 66: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	60,  // 67: shoal.v1.TaskStorage.mounts:type_name -> shoal.v1.Storage
@@ -32539,574 +32995,583 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	55,  // 74: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
 	60,  // 75: shoal.v1.Task.inherited:type_name -> shoal.v1.Storage
 	54,  // 76: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	396, // 77: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	397, // 78: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	405, // 77: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	406, // 78: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	6,   // 79: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	55,  // 80: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	63,  // 81: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	367, // 82: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
-	368, // 83: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	376, // 82: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	377, // 83: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
 	65,  // 84: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
 	66,  // 85: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
 	80,  // 86: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
 	66,  // 87: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	159, // 88: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	161, // 89: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	155, // 90: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	163, // 91: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	165, // 92: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	139, // 93: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	141, // 94: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	168, // 88: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	170, // 89: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	164, // 90: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	172, // 91: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	174, // 92: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	148, // 93: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	150, // 94: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
 	62,  // 95: shoal.v1.ChangeOwnTaskResponse.task:type_name -> shoal.v1.Task
 	114, // 96: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
 	1,   // 97: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 98: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
-	398, // 99: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
+	407, // 99: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
 	80,  // 100: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
 	85,  // 101: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	399, // 102: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	400, // 103: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	408, // 102: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	409, // 103: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
 	83,  // 104: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
 	84,  // 105: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
 	83,  // 106: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
 	96,  // 107: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
 	83,  // 108: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
 	84,  // 109: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	401, // 110: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	410, // 110: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
 	83,  // 111: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
 	96,  // 112: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
 	83,  // 113: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
 	83,  // 114: shoal.v1.Login.user:type_name -> shoal.v1.User
-	186, // 115: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	195, // 115: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
 	83,  // 116: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
 	83,  // 117: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
 	104, // 118: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
 	104, // 119: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
 	103, // 120: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
 	111, // 121: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	151, // 122: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	157, // 123: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	160, // 122: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	166, // 123: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
 	116, // 124: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	176, // 125: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	185, // 125: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
 	52,  // 126: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
 	62,  // 127: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 128: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	64,  // 129: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	402, // 130: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	403, // 131: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	404, // 132: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	405, // 133: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	411, // 130: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	412, // 131: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	413, // 132: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	414, // 133: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
 	79,  // 134: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
 	1,   // 135: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 136: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	1,   // 137: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
-	406, // 138: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	415, // 138: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
 	127, // 139: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	407, // 140: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	416, // 140: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
 	126, // 141: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
 	126, // 142: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
 	126, // 143: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
 	126, // 144: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
 	126, // 145: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
 	126, // 146: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	62,  // 147: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	52,  // 148: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	62,  // 149: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	52,  // 150: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	245, // 151: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	135, // 152: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	176, // 153: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	52,  // 154: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	62,  // 155: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	246, // 156: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	136, // 157: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	177, // 158: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	408, // 159: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	54,  // 160: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	21,  // 161: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	52,  // 162: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	21,  // 163: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	49,  // 164: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	52,  // 165: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	52,  // 166: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	12,  // 167: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	10,  // 168: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	20,  // 169: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	62,  // 170: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	62,  // 171: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	59,  // 172: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	59,  // 173: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	62,  // 174: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	62,  // 175: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	16,  // 176: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	174, // 177: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 178: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	11,  // 179: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	62,  // 180: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	155, // 181: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	139, // 182: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	141, // 183: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	163, // 184: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	165, // 185: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	62,  // 186: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	409, // 187: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	10,  // 188: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	62,  // 189: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	64,  // 190: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	410, // 191: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	64,  // 192: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	64,  // 193: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	65,  // 194: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	64,  // 195: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	64,  // 196: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	186, // 197: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	228, // 198: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	189, // 199: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	64,  // 200: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	411, // 201: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
-	1,   // 202: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	62,  // 203: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	62,  // 204: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	186, // 205: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	189, // 206: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	64,  // 207: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	412, // 208: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	412, // 209: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 210: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 211: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	413, // 212: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 213: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 214: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 215: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 216: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 217: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	114, // 218: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 219: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 220: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 221: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 222: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	49,  // 223: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	219, // 224: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
-	21,  // 225: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
-	15,  // 226: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
-	219, // 227: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
-	218, // 228: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	414, // 229: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	62,  // 230: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 231: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	52,  // 232: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	64,  // 233: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	65,  // 234: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	27,  // 235: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	228, // 236: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	416, // 237: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	126, // 238: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	415, // 239: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
-	229, // 240: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 241: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	417, // 242: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	423, // 243: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	418, // 244: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 245: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	419, // 246: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	231, // 247: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	420, // 248: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	421, // 249: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 250: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	128, // 251: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	422, // 252: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	423, // 253: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	367, // 254: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	368, // 255: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	424, // 256: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
-	425, // 257: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	235, // 258: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	235, // 259: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	242, // 260: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	243, // 261: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	244, // 262: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	427, // 263: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	426, // 264: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	243, // 265: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	242, // 266: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	428, // 267: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	243, // 268: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	430, // 269: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	429, // 270: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	242, // 271: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	430, // 272: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	431, // 273: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	432, // 274: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	264, // 275: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	261, // 276: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
-	260, // 277: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
-	261, // 278: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
-	259, // 279: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
-	435, // 280: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
-	435, // 281: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
-	260, // 282: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
-	434, // 283: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
-	268, // 284: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	55,  // 285: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	435, // 286: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	268, // 287: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	54,  // 288: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	62,  // 289: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	274, // 290: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 291: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	62,  // 292: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	436, // 293: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	54,  // 294: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	437, // 295: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
-	146, // 296: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	438, // 297: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	439, // 298: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	440, // 299: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	443, // 300: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	444, // 301: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	445, // 302: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	446, // 303: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	291, // 304: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	54,  // 305: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 306: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	447, // 307: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	58,  // 308: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	448, // 309: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	314, // 310: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	319, // 311: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	54,  // 312: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	319, // 313: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	314, // 314: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	449, // 315: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	450, // 316: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	338, // 317: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	242, // 318: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	451, // 319: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	452, // 320: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	338, // 321: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	453, // 322: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	64,  // 323: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	358, // 324: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	64,  // 325: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	64,  // 326: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	64,  // 327: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	64,  // 328: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	454, // 329: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	455, // 330: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	456, // 331: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 332: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	389, // 333: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	392, // 334: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	58,  // 335: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	55,  // 336: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	48,  // 337: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	54,  // 338: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	61,  // 339: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
-	433, // 340: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	441, // 341: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	442, // 342: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	291, // 343: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 344: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	54,  // 345: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	114, // 346: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	116, // 347: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	118, // 348: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	120, // 349: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
-	122, // 350: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	139, // 351: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	141, // 352: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	129, // 353: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	131, // 354: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	133, // 355: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	135, // 356: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	137, // 357: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	147, // 358: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	149, // 359: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	151, // 360: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	153, // 361: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	155, // 362: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	157, // 363: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	159, // 364: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	161, // 365: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	163, // 366: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	165, // 367: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	204, // 368: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	206, // 369: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	208, // 370: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	210, // 371: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	212, // 372: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	214, // 373: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	216, // 374: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	245, // 375: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	247, // 376: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	31,  // 377: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	33,  // 378: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	35,  // 379: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	37,  // 380: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	39,  // 381: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	41,  // 382: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	43,  // 383: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	224, // 384: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	220, // 385: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
-	222, // 386: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
-	176, // 387: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	178, // 388: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	180, // 389: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	145, // 390: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	143, // 391: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	67,  // 392: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	71,  // 393: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	369, // 394: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	192, // 395: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	194, // 396: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	196, // 397: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	200, // 398: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 399: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	124, // 400: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	69,  // 401: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	198, // 402: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	312, // 403: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	86,  // 404: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	88,  // 405: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	90,  // 406: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	92,  // 407: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	94,  // 408: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	95,  // 409: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	97,  // 410: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	99,  // 411: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	105, // 412: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	101, // 413: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	107, // 414: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	109, // 415: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	112, // 416: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	187, // 417: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	190, // 418: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	182, // 419: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	184, // 420: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	202, // 421: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	226, // 422: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	230, // 423: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	233, // 424: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	240, // 425: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	236, // 426: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	238, // 427: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	249, // 428: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	166, // 429: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	168, // 430: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	170, // 431: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 432: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	172, // 433: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	73,  // 434: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	75,  // 435: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
-	77,  // 436: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
-	81,  // 437: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
-	315, // 438: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	317, // 439: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	320, // 440: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	322, // 441: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	324, // 442: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	325, // 443: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	327, // 444: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	329, // 445: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	331, // 446: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	333, // 447: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	335, // 448: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	336, // 449: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	277, // 450: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	279, // 451: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	339, // 452: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
-	341, // 453: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	343, // 454: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	345, // 455: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	347, // 456: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	349, // 457: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	351, // 458: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	285, // 459: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	286, // 460: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	292, // 461: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	294, // 462: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	289, // 463: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	310, // 464: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	296, // 465: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	298, // 466: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	300, // 467: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	302, // 468: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	304, // 469: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	306, // 470: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	308, // 471: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	270, // 472: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	272, // 473: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	145, // 474: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	275, // 475: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	281, // 476: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	283, // 477: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	265, // 478: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	266, // 479: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	255, // 480: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	257, // 481: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
-	262, // 482: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
-	251, // 483: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	253, // 484: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	365, // 485: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	356, // 486: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	359, // 487: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	361, // 488: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	363, // 489: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	365, // 490: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	354, // 491: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	353, // 492: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	115, // 493: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	117, // 494: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	119, // 495: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	121, // 496: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
-	123, // 497: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	140, // 498: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	142, // 499: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	130, // 500: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	132, // 501: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	134, // 502: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	136, // 503: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	138, // 504: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	148, // 505: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	150, // 506: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	152, // 507: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	154, // 508: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	156, // 509: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	158, // 510: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	160, // 511: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	162, // 512: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	164, // 513: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	175, // 514: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	205, // 515: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	207, // 516: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	209, // 517: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	211, // 518: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	213, // 519: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	215, // 520: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	217, // 521: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	246, // 522: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	248, // 523: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	32,  // 524: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	34,  // 525: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	36,  // 526: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	38,  // 527: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	40,  // 528: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	42,  // 529: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	44,  // 530: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	225, // 531: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	221, // 532: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
-	223, // 533: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
-	177, // 534: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	179, // 535: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	181, // 536: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	146, // 537: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	144, // 538: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	68,  // 539: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	72,  // 540: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	370, // 541: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	193, // 542: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	195, // 543: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	197, // 544: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	201, // 545: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 546: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	125, // 547: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	70,  // 548: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	199, // 549: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	313, // 550: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	87,  // 551: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	89,  // 552: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	91,  // 553: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	93,  // 554: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	96,  // 555: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	96,  // 556: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	98,  // 557: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	100, // 558: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	106, // 559: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	102, // 560: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	108, // 561: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	110, // 562: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	113, // 563: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	188, // 564: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	191, // 565: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	183, // 566: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	185, // 567: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	203, // 568: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	227, // 569: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	232, // 570: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	234, // 571: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	241, // 572: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	237, // 573: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	239, // 574: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	250, // 575: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	167, // 576: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	169, // 577: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	171, // 578: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 579: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	173, // 580: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	74,  // 581: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	76,  // 582: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
-	78,  // 583: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
-	82,  // 584: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
-	316, // 585: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	318, // 586: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	321, // 587: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	323, // 588: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	326, // 589: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	326, // 590: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	328, // 591: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	330, // 592: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	332, // 593: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	334, // 594: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	318, // 595: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	337, // 596: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	278, // 597: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	280, // 598: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	340, // 599: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
-	342, // 600: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	344, // 601: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	346, // 602: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	348, // 603: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	350, // 604: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	352, // 605: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	288, // 606: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	287, // 607: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	293, // 608: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	295, // 609: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	290, // 610: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	311, // 611: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	297, // 612: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	299, // 613: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	301, // 614: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	303, // 615: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	305, // 616: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	307, // 617: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	309, // 618: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	271, // 619: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	273, // 620: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	146, // 621: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	276, // 622: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	282, // 623: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	284, // 624: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	269, // 625: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	267, // 626: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	256, // 627: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	258, // 628: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
-	263, // 629: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
-	252, // 630: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	254, // 631: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	366, // 632: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	357, // 633: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	360, // 634: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	362, // 635: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	364, // 636: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	366, // 637: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	355, // 638: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	360, // 639: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	493, // [493:640] is the sub-list for method output_type
-	346, // [346:493] is the sub-list for method input_type
-	346, // [346:346] is the sub-list for extension type_name
-	346, // [346:346] is the sub-list for extension extendee
-	0,   // [0:346] is the sub-list for field type_name
+	139, // 147: shoal.v1.ListReceiversResponse.receivers:type_name -> shoal.v1.Receiver
+	62,  // 148: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	52,  // 149: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	62,  // 150: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	52,  // 151: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	254, // 152: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	135, // 153: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	185, // 154: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	52,  // 155: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	62,  // 156: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	255, // 157: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	136, // 158: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	186, // 159: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	417, // 160: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	54,  // 161: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 162: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	52,  // 163: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 164: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	49,  // 165: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	52,  // 166: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	52,  // 167: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 168: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 169: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 170: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	62,  // 171: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	62,  // 172: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	59,  // 173: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	59,  // 174: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	62,  // 175: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	62,  // 176: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 177: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	183, // 178: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 179: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 180: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	62,  // 181: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	164, // 182: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	148, // 183: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	150, // 184: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	172, // 185: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	174, // 186: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	62,  // 187: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	418, // 188: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 189: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	62,  // 190: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	64,  // 191: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	419, // 192: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	64,  // 193: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	64,  // 194: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	65,  // 195: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	64,  // 196: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	64,  // 197: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	195, // 198: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	237, // 199: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	198, // 200: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	64,  // 201: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
+	420, // 202: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	1,   // 203: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	62,  // 204: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	62,  // 205: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	195, // 206: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	198, // 207: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	64,  // 208: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	421, // 209: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	421, // 210: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 211: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 212: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	422, // 213: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 214: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 215: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 216: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 217: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 218: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	114, // 219: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 220: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 221: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 222: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 223: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	49,  // 224: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	228, // 225: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
+	21,  // 226: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
+	15,  // 227: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
+	228, // 228: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
+	227, // 229: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	423, // 230: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	62,  // 231: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 232: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	52,  // 233: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	64,  // 234: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	65,  // 235: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	27,  // 236: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	237, // 237: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	425, // 238: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	126, // 239: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	424, // 240: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
+	238, // 241: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 242: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	426, // 243: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	432, // 244: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	427, // 245: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 246: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	428, // 247: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	240, // 248: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	429, // 249: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	430, // 250: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 251: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	128, // 252: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	431, // 253: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	432, // 254: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	376, // 255: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	377, // 256: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	433, // 257: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
+	434, // 258: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	244, // 259: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	244, // 260: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	251, // 261: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	252, // 262: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	253, // 263: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	436, // 264: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	435, // 265: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	252, // 266: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	251, // 267: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	437, // 268: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	252, // 269: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	439, // 270: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	438, // 271: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	251, // 272: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	439, // 273: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	440, // 274: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	441, // 275: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	273, // 276: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	270, // 277: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
+	269, // 278: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
+	270, // 279: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
+	268, // 280: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
+	444, // 281: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
+	444, // 282: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
+	269, // 283: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
+	443, // 284: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
+	277, // 285: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	55,  // 286: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	444, // 287: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	277, // 288: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	54,  // 289: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	62,  // 290: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	283, // 291: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 292: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	62,  // 293: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	445, // 294: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	54,  // 295: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	446, // 296: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	155, // 297: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	447, // 298: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	448, // 299: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	449, // 300: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	452, // 301: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	453, // 302: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	454, // 303: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	455, // 304: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	300, // 305: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	54,  // 306: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 307: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	456, // 308: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	58,  // 309: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	457, // 310: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	323, // 311: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	328, // 312: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	54,  // 313: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	328, // 314: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	323, // 315: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	458, // 316: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	459, // 317: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	347, // 318: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	251, // 319: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	460, // 320: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	461, // 321: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	347, // 322: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	462, // 323: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	64,  // 324: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	367, // 325: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	64,  // 326: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	64,  // 327: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	64,  // 328: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	64,  // 329: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	463, // 330: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	464, // 331: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	465, // 332: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 333: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	398, // 334: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	401, // 335: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	58,  // 336: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	55,  // 337: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	48,  // 338: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	54,  // 339: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	61,  // 340: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
+	442, // 341: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	450, // 342: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	451, // 343: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	300, // 344: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 345: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	54,  // 346: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	114, // 347: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	116, // 348: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	118, // 349: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	120, // 350: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
+	122, // 351: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	148, // 352: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	150, // 353: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	129, // 354: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	131, // 355: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	133, // 356: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	135, // 357: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	137, // 358: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	140, // 359: shoal.v1.Control.CreateReceiver:input_type -> shoal.v1.CreateReceiverRequest
+	142, // 360: shoal.v1.Control.ListReceivers:input_type -> shoal.v1.ListReceiversRequest
+	144, // 361: shoal.v1.Control.TestReceiver:input_type -> shoal.v1.TestReceiverRequest
+	146, // 362: shoal.v1.Control.RemoveReceiver:input_type -> shoal.v1.RemoveReceiverRequest
+	156, // 363: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	158, // 364: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	160, // 365: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	162, // 366: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	164, // 367: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	166, // 368: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	168, // 369: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	170, // 370: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	172, // 371: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	174, // 372: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	213, // 373: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	215, // 374: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	217, // 375: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	219, // 376: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	221, // 377: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	223, // 378: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	225, // 379: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	254, // 380: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	256, // 381: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	31,  // 382: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	33,  // 383: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	35,  // 384: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	37,  // 385: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	39,  // 386: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	41,  // 387: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	43,  // 388: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	233, // 389: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	229, // 390: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
+	231, // 391: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
+	185, // 392: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	187, // 393: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	189, // 394: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	154, // 395: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	152, // 396: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	67,  // 397: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	71,  // 398: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	378, // 399: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	201, // 400: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	203, // 401: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	205, // 402: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	209, // 403: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 404: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	124, // 405: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	69,  // 406: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	207, // 407: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	321, // 408: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	86,  // 409: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	88,  // 410: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	90,  // 411: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	92,  // 412: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	94,  // 413: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	95,  // 414: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	97,  // 415: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	99,  // 416: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	105, // 417: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	101, // 418: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	107, // 419: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	109, // 420: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	112, // 421: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	196, // 422: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	199, // 423: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	191, // 424: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	193, // 425: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	211, // 426: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	235, // 427: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	239, // 428: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	242, // 429: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	249, // 430: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	245, // 431: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	247, // 432: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	258, // 433: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	175, // 434: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	177, // 435: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	179, // 436: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 437: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	181, // 438: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	73,  // 439: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	75,  // 440: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
+	77,  // 441: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
+	81,  // 442: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
+	324, // 443: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	326, // 444: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	329, // 445: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	331, // 446: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	333, // 447: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	334, // 448: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	336, // 449: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	338, // 450: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	340, // 451: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	342, // 452: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	344, // 453: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	345, // 454: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	286, // 455: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	288, // 456: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	348, // 457: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
+	350, // 458: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	352, // 459: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	354, // 460: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	356, // 461: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	358, // 462: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	360, // 463: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	294, // 464: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	295, // 465: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	301, // 466: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	303, // 467: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	298, // 468: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	319, // 469: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	305, // 470: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	307, // 471: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	309, // 472: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	311, // 473: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	313, // 474: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	315, // 475: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	317, // 476: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	279, // 477: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	281, // 478: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	154, // 479: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	284, // 480: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	290, // 481: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	292, // 482: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	274, // 483: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	275, // 484: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	264, // 485: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	266, // 486: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
+	271, // 487: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
+	260, // 488: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	262, // 489: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	374, // 490: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	365, // 491: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	368, // 492: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	370, // 493: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	372, // 494: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	374, // 495: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	363, // 496: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	362, // 497: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	115, // 498: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	117, // 499: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	119, // 500: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	121, // 501: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
+	123, // 502: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	149, // 503: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	151, // 504: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	130, // 505: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	132, // 506: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	134, // 507: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	136, // 508: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	138, // 509: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	141, // 510: shoal.v1.Control.CreateReceiver:output_type -> shoal.v1.CreateReceiverResponse
+	143, // 511: shoal.v1.Control.ListReceivers:output_type -> shoal.v1.ListReceiversResponse
+	145, // 512: shoal.v1.Control.TestReceiver:output_type -> shoal.v1.TestReceiverResponse
+	147, // 513: shoal.v1.Control.RemoveReceiver:output_type -> shoal.v1.RemoveReceiverResponse
+	157, // 514: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	159, // 515: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	161, // 516: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	163, // 517: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	165, // 518: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	167, // 519: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	169, // 520: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	171, // 521: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	173, // 522: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	184, // 523: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	214, // 524: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	216, // 525: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	218, // 526: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	220, // 527: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	222, // 528: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	224, // 529: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	226, // 530: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	255, // 531: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	257, // 532: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	32,  // 533: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	34,  // 534: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	36,  // 535: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	38,  // 536: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	40,  // 537: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	42,  // 538: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	44,  // 539: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	234, // 540: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	230, // 541: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
+	232, // 542: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
+	186, // 543: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	188, // 544: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	190, // 545: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	155, // 546: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	153, // 547: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	68,  // 548: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	72,  // 549: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	379, // 550: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	202, // 551: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	204, // 552: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	206, // 553: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	210, // 554: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 555: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	125, // 556: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	70,  // 557: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	208, // 558: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	322, // 559: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	87,  // 560: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	89,  // 561: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	91,  // 562: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	93,  // 563: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	96,  // 564: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	96,  // 565: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	98,  // 566: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	100, // 567: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	106, // 568: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	102, // 569: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	108, // 570: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	110, // 571: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	113, // 572: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	197, // 573: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	200, // 574: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	192, // 575: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	194, // 576: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	212, // 577: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	236, // 578: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	241, // 579: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	243, // 580: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	250, // 581: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	246, // 582: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	248, // 583: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	259, // 584: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	176, // 585: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	178, // 586: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	180, // 587: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 588: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	182, // 589: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	74,  // 590: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	76,  // 591: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	78,  // 592: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	82,  // 593: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	325, // 594: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	327, // 595: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	330, // 596: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	332, // 597: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	335, // 598: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	335, // 599: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	337, // 600: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	339, // 601: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	341, // 602: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	343, // 603: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	327, // 604: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	346, // 605: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	287, // 606: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	289, // 607: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	349, // 608: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
+	351, // 609: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	353, // 610: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	355, // 611: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	357, // 612: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	359, // 613: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	361, // 614: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	297, // 615: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	296, // 616: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	302, // 617: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	304, // 618: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	299, // 619: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	320, // 620: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	306, // 621: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	308, // 622: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	310, // 623: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	312, // 624: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	314, // 625: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	316, // 626: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	318, // 627: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	280, // 628: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	282, // 629: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	155, // 630: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	285, // 631: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	291, // 632: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	293, // 633: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	278, // 634: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	276, // 635: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	265, // 636: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	267, // 637: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
+	272, // 638: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
+	261, // 639: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	263, // 640: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	375, // 641: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	366, // 642: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	369, // 643: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	371, // 644: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	373, // 645: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	375, // 646: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	364, // 647: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	369, // 648: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	498, // [498:649] is the sub-list for method output_type
+	347, // [347:498] is the sub-list for method input_type
+	347, // [347:347] is the sub-list for extension type_name
+	347, // [347:347] is the sub-list for extension extendee
+	0,   // [0:347] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -33138,9 +33603,9 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[148].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[164].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[169].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[157].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[173].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[178].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -33148,40 +33613,40 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[177].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[226].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[284].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[186].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[235].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[293].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[287].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[296].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[291].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[300].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[292].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[301].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[362].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[437].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[371].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[446].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   456,
+			NumMessages:   465,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -24,6 +24,8 @@ func (s *scenario) look(args []string) string {
 	switch {
 	case len(args) == 1 && args[0] == "history":
 		return s.history()
+	case len(args) == 1 && args[0] == "messages" && s.inbox != nil:
+		return s.inbox.String()
 	case len(args) == 1 && args[0] == "files":
 		lines = s.files()
 	case len(args) == 3 && args[0] == "name":

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/integration/internal/world"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem/certpemtest"
 	"github.com/shoalnet/shoal/internal/testkit/fleet/sim"
+	"github.com/shoalnet/shoal/internal/testkit/webhook"
 )
 
 // scenario is the state of one running file.
@@ -30,6 +31,7 @@ type scenario struct {
 	marked time.Time
 
 	machines []*sim.Machine
+	inbox    *webhook.Inbox
 }
 
 // verb is a command of a scenario. Only those with negated take the prefix "!".
@@ -48,6 +50,7 @@ var verbs = map[string]verb{
 	"push":        {usage: "IMAGE BUILD [VOLUME...]", run: (*scenario).push},
 	"archive":     {usage: "FILE IMAGE BUILD [VOLUME...]", run: (*scenario).archive},
 	"certificate": {usage: "FILE HOST", run: (*scenario).certificate},
+	"receiver":    {run: (*scenario).receiver},
 	"capture":     {usage: "VARIABLE PATTERN", run: (*scenario).capture},
 	"exits":       {usage: "STATUS COMMAND...", run: (*scenario).exits},
 	"await":       {usage: "PATTERN COMMAND...", negated: (*scenario).await},

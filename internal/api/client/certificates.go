@@ -7,7 +7,9 @@ import (
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/base/shellcmd"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -70,4 +72,12 @@ func CertificateProblem(host string, c *shoalv1.CertificateInfo) string {
 		text += " (next attempt at " + at(c.NextOrderMs) + ")"
 	}
 	return text
+}
+
+// CertificateHint returns what to do about a [CertificateProblem].
+func CertificateHint(host string, c *shoalv1.CertificateInfo) string {
+	if c.GetFailures() > 0 {
+		return "Shoal tries again by itself, or at once with " + advice.RenewCertificate.For(host)
+	}
+	return "see 'shoal route inspect " + shellcmd.Quote(host) + "'"
 }

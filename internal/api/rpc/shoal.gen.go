@@ -25,6 +25,10 @@ const (
 	ControlMoveAddressProcedure       = "/shoal.v1.Control/MoveAddress"
 	ControlListAddressesProcedure     = "/shoal.v1.Control/ListAddresses"
 	ControlRemoveAddressProcedure     = "/shoal.v1.Control/RemoveAddress"
+	ControlCreateReceiverProcedure    = "/shoal.v1.Control/CreateReceiver"
+	ControlListReceiversProcedure     = "/shoal.v1.Control/ListReceivers"
+	ControlTestReceiverProcedure      = "/shoal.v1.Control/TestReceiver"
+	ControlRemoveReceiverProcedure    = "/shoal.v1.Control/RemoveReceiver"
 	ControlCreateServiceProcedure     = "/shoal.v1.Control/CreateService"
 	ControlUpdateServiceProcedure     = "/shoal.v1.Control/UpdateService"
 	ControlListServicesProcedure      = "/shoal.v1.Control/ListServices"
@@ -125,6 +129,11 @@ type ControlClient interface {
 	ListAddresses(ctx context.Context, req *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error)
 	// Returns when no node that reports to the leader has the address.
 	RemoveAddress(ctx context.Context, req *shoalv1.RemoveAddressRequest) (*shoalv1.RemoveAddressResponse, error)
+	// Receivers are told of problems. CreateReceiver fails unless a first message arrives.
+	CreateReceiver(ctx context.Context, req *shoalv1.CreateReceiverRequest) (*shoalv1.CreateReceiverResponse, error)
+	ListReceivers(ctx context.Context, req *shoalv1.ListReceiversRequest) (*shoalv1.ListReceiversResponse, error)
+	TestReceiver(ctx context.Context, req *shoalv1.TestReceiverRequest) (*shoalv1.TestReceiverResponse, error)
+	RemoveReceiver(ctx context.Context, req *shoalv1.RemoveReceiverRequest) (*shoalv1.RemoveReceiverResponse, error)
 	CreateService(ctx context.Context, req *shoalv1.CreateServiceRequest) (*shoalv1.CreateServiceResponse, error)
 	UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRequest) (*shoalv1.UpdateServiceResponse, error)
 	ListServices(ctx context.Context, req *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error)
@@ -305,6 +314,22 @@ func (c *callerOfControl) ListAddresses(ctx context.Context, req *shoalv1.ListAd
 
 func (c *callerOfControl) RemoveAddress(ctx context.Context, req *shoalv1.RemoveAddressRequest) (*shoalv1.RemoveAddressResponse, error) {
 	return as[*shoalv1.RemoveAddressResponse](c.c.unary(ctx, "RemoveAddress", req))
+}
+
+func (c *callerOfControl) CreateReceiver(ctx context.Context, req *shoalv1.CreateReceiverRequest) (*shoalv1.CreateReceiverResponse, error) {
+	return as[*shoalv1.CreateReceiverResponse](c.c.unary(ctx, "CreateReceiver", req))
+}
+
+func (c *callerOfControl) ListReceivers(ctx context.Context, req *shoalv1.ListReceiversRequest) (*shoalv1.ListReceiversResponse, error) {
+	return as[*shoalv1.ListReceiversResponse](c.c.unary(ctx, "ListReceivers", req))
+}
+
+func (c *callerOfControl) TestReceiver(ctx context.Context, req *shoalv1.TestReceiverRequest) (*shoalv1.TestReceiverResponse, error) {
+	return as[*shoalv1.TestReceiverResponse](c.c.unary(ctx, "TestReceiver", req))
+}
+
+func (c *callerOfControl) RemoveReceiver(ctx context.Context, req *shoalv1.RemoveReceiverRequest) (*shoalv1.RemoveReceiverResponse, error) {
+	return as[*shoalv1.RemoveReceiverResponse](c.c.unary(ctx, "RemoveReceiver", req))
 }
 
 func (c *callerOfControl) CreateService(ctx context.Context, req *shoalv1.CreateServiceRequest) (*shoalv1.CreateServiceResponse, error) {
@@ -641,6 +666,10 @@ type ControlHandler interface {
 	MoveAddress(context.Context, *shoalv1.MoveAddressRequest) (*shoalv1.MoveAddressResponse, error)
 	ListAddresses(context.Context, *shoalv1.ListAddressesRequest) (*shoalv1.ListAddressesResponse, error)
 	RemoveAddress(context.Context, *shoalv1.RemoveAddressRequest) (*shoalv1.RemoveAddressResponse, error)
+	CreateReceiver(context.Context, *shoalv1.CreateReceiverRequest) (*shoalv1.CreateReceiverResponse, error)
+	ListReceivers(context.Context, *shoalv1.ListReceiversRequest) (*shoalv1.ListReceiversResponse, error)
+	TestReceiver(context.Context, *shoalv1.TestReceiverRequest) (*shoalv1.TestReceiverResponse, error)
+	RemoveReceiver(context.Context, *shoalv1.RemoveReceiverRequest) (*shoalv1.RemoveReceiverResponse, error)
 	CreateService(context.Context, *shoalv1.CreateServiceRequest) (*shoalv1.CreateServiceResponse, error)
 	UpdateService(context.Context, *shoalv1.UpdateServiceRequest) (*shoalv1.UpdateServiceResponse, error)
 	ListServices(context.Context, *shoalv1.ListServicesRequest) (*shoalv1.ListServicesResponse, error)
@@ -738,6 +767,10 @@ func NewControlHandler(h ControlHandler, options ...connect.HandlerOption) (stri
 	serveUnary(s, "MoveAddress", h.MoveAddress)
 	serveUnary(s, "ListAddresses", h.ListAddresses)
 	serveUnary(s, "RemoveAddress", h.RemoveAddress)
+	serveUnary(s, "CreateReceiver", h.CreateReceiver)
+	serveUnary(s, "ListReceivers", h.ListReceivers)
+	serveUnary(s, "TestReceiver", h.TestReceiver)
+	serveUnary(s, "RemoveReceiver", h.RemoveReceiver)
 	serveUnary(s, "CreateService", h.CreateService)
 	serveUnary(s, "UpdateService", h.UpdateService)
 	serveUnary(s, "ListServices", h.ListServices)
@@ -870,6 +903,22 @@ func (UnimplementedControlHandler) ListAddresses(context.Context, *shoalv1.ListA
 
 func (UnimplementedControlHandler) RemoveAddress(context.Context, *shoalv1.RemoveAddressRequest) (*shoalv1.RemoveAddressResponse, error) {
 	return nil, unimplemented("shoal.v1.Control.RemoveAddress")
+}
+
+func (UnimplementedControlHandler) CreateReceiver(context.Context, *shoalv1.CreateReceiverRequest) (*shoalv1.CreateReceiverResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.CreateReceiver")
+}
+
+func (UnimplementedControlHandler) ListReceivers(context.Context, *shoalv1.ListReceiversRequest) (*shoalv1.ListReceiversResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.ListReceivers")
+}
+
+func (UnimplementedControlHandler) TestReceiver(context.Context, *shoalv1.TestReceiverRequest) (*shoalv1.TestReceiverResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.TestReceiver")
+}
+
+func (UnimplementedControlHandler) RemoveReceiver(context.Context, *shoalv1.RemoveReceiverRequest) (*shoalv1.RemoveReceiverResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.RemoveReceiver")
 }
 
 func (UnimplementedControlHandler) CreateService(context.Context, *shoalv1.CreateServiceRequest) (*shoalv1.CreateServiceResponse, error) {

@@ -29,6 +29,11 @@ type ControlClient interface {
 	ListAddresses(ctx context.Context, req *connect.Request[shoalv1.ListAddressesRequest]) (*connect.Response[shoalv1.ListAddressesResponse], error)
 	// Returns when no node that reports to the leader has the address.
 	RemoveAddress(ctx context.Context, req *connect.Request[shoalv1.RemoveAddressRequest]) (*connect.Response[shoalv1.RemoveAddressResponse], error)
+	// Receivers are told of problems. CreateReceiver fails unless a first message arrives.
+	CreateReceiver(ctx context.Context, req *connect.Request[shoalv1.CreateReceiverRequest]) (*connect.Response[shoalv1.CreateReceiverResponse], error)
+	ListReceivers(ctx context.Context, req *connect.Request[shoalv1.ListReceiversRequest]) (*connect.Response[shoalv1.ListReceiversResponse], error)
+	TestReceiver(ctx context.Context, req *connect.Request[shoalv1.TestReceiverRequest]) (*connect.Response[shoalv1.TestReceiverResponse], error)
+	RemoveReceiver(ctx context.Context, req *connect.Request[shoalv1.RemoveReceiverRequest]) (*connect.Response[shoalv1.RemoveReceiverResponse], error)
 	CreateService(ctx context.Context, req *connect.Request[shoalv1.CreateServiceRequest]) (*connect.Response[shoalv1.CreateServiceResponse], error)
 	UpdateService(ctx context.Context, req *connect.Request[shoalv1.UpdateServiceRequest]) (*connect.Response[shoalv1.UpdateServiceResponse], error)
 	ListServices(ctx context.Context, req *connect.Request[shoalv1.ListServicesRequest]) (*connect.Response[shoalv1.ListServicesResponse], error)
@@ -281,6 +286,46 @@ func (c *typedControl) ListAddresses(ctx context.Context, req *connect.Request[s
 func (c *typedControl) RemoveAddress(ctx context.Context, req *connect.Request[shoalv1.RemoveAddressRequest]) (*connect.Response[shoalv1.RemoveAddressResponse], error) {
 	resp := &connect.Response[shoalv1.RemoveAddressResponse]{}
 	msg, err := c.to.RemoveAddress(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) CreateReceiver(ctx context.Context, req *connect.Request[shoalv1.CreateReceiverRequest]) (*connect.Response[shoalv1.CreateReceiverResponse], error) {
+	resp := &connect.Response[shoalv1.CreateReceiverResponse]{}
+	msg, err := c.to.CreateReceiver(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) ListReceivers(ctx context.Context, req *connect.Request[shoalv1.ListReceiversRequest]) (*connect.Response[shoalv1.ListReceiversResponse], error) {
+	resp := &connect.Response[shoalv1.ListReceiversResponse]{}
+	msg, err := c.to.ListReceivers(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) TestReceiver(ctx context.Context, req *connect.Request[shoalv1.TestReceiverRequest]) (*connect.Response[shoalv1.TestReceiverResponse], error) {
+	resp := &connect.Response[shoalv1.TestReceiverResponse]{}
+	msg, err := c.to.TestReceiver(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) RemoveReceiver(ctx context.Context, req *connect.Request[shoalv1.RemoveReceiverRequest]) (*connect.Response[shoalv1.RemoveReceiverResponse], error) {
+	resp := &connect.Response[shoalv1.RemoveReceiverResponse]{}
+	msg, err := c.to.RemoveReceiver(sending(ctx, req, resp), req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -1196,6 +1241,42 @@ func (c *plainControl) ListAddresses(ctx context.Context, msg *shoalv1.ListAddre
 func (c *plainControl) RemoveAddress(ctx context.Context, msg *shoalv1.RemoveAddressRequest) (*shoalv1.RemoveAddressResponse, error) {
 	req := &connect.Request[shoalv1.RemoveAddressRequest]{Msg: msg}
 	resp, err := c.to.RemoveAddress(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) CreateReceiver(ctx context.Context, msg *shoalv1.CreateReceiverRequest) (*shoalv1.CreateReceiverResponse, error) {
+	req := &connect.Request[shoalv1.CreateReceiverRequest]{Msg: msg}
+	resp, err := c.to.CreateReceiver(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) ListReceivers(ctx context.Context, msg *shoalv1.ListReceiversRequest) (*shoalv1.ListReceiversResponse, error) {
+	req := &connect.Request[shoalv1.ListReceiversRequest]{Msg: msg}
+	resp, err := c.to.ListReceivers(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) TestReceiver(ctx context.Context, msg *shoalv1.TestReceiverRequest) (*shoalv1.TestReceiverResponse, error) {
+	req := &connect.Request[shoalv1.TestReceiverRequest]{Msg: msg}
+	resp, err := c.to.TestReceiver(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) RemoveReceiver(ctx context.Context, msg *shoalv1.RemoveReceiverRequest) (*shoalv1.RemoveReceiverResponse, error) {
+	req := &connect.Request[shoalv1.RemoveReceiverRequest]{Msg: msg}
+	resp, err := c.to.RemoveReceiver(moveHeaders(ctx, req), req)
 	if resp == nil {
 		return nil, err
 	}

@@ -90,6 +90,10 @@ var table = map[string]Call{
 	"Control/UpdateUser":       {Managers, normal, admin, "user update", Audited},
 	"Control/RemoveUser":       {Managers, normal, admin, "user remove", Audited},
 	"Control/ListUsers":        {Managers, normal, admin, "user ls", ClientRetries | NodeRetries},
+	"Control/CreateReceiver":   {Managers, small, admin, "notify create", Audited},
+	"Control/ListReceivers":    {Managers, small, admin, "notify ls", ClientRetries | NodeRetries},
+	"Control/TestReceiver":     {Managers, small, admin, "notify test", Audited},
+	"Control/RemoveReceiver":   {Managers, small, admin, "notify remove", Audited},
 
 	"Control/AcceptInvitation": {Joiners, small, nobody, "login", Audited | NodeRetries},
 	"Control/Adopt":            {Self, unlimited, nobody, "node join", Audited},

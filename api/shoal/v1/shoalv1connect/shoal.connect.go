@@ -75,6 +75,14 @@ const (
 	ControlListAddressesProcedure = "/shoal.v1.Control/ListAddresses"
 	// ControlRemoveAddressProcedure is the fully-qualified name of the Control's RemoveAddress RPC.
 	ControlRemoveAddressProcedure = "/shoal.v1.Control/RemoveAddress"
+	// ControlCreateReceiverProcedure is the fully-qualified name of the Control's CreateReceiver RPC.
+	ControlCreateReceiverProcedure = "/shoal.v1.Control/CreateReceiver"
+	// ControlListReceiversProcedure is the fully-qualified name of the Control's ListReceivers RPC.
+	ControlListReceiversProcedure = "/shoal.v1.Control/ListReceivers"
+	// ControlTestReceiverProcedure is the fully-qualified name of the Control's TestReceiver RPC.
+	ControlTestReceiverProcedure = "/shoal.v1.Control/TestReceiver"
+	// ControlRemoveReceiverProcedure is the fully-qualified name of the Control's RemoveReceiver RPC.
+	ControlRemoveReceiverProcedure = "/shoal.v1.Control/RemoveReceiver"
 	// ControlCreateServiceProcedure is the fully-qualified name of the Control's CreateService RPC.
 	ControlCreateServiceProcedure = "/shoal.v1.Control/CreateService"
 	// ControlUpdateServiceProcedure is the fully-qualified name of the Control's UpdateService RPC.
@@ -441,6 +449,30 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlRemoveAddressProcedure,
 			connect.WithSchema(controlMethods.ByName("RemoveAddress")),
+			connect.WithClientOptions(opts...),
+		),
+		createReceiver: connect.NewClient[v1.CreateReceiverRequest, v1.CreateReceiverResponse](
+			httpClient,
+			baseURL+ControlCreateReceiverProcedure,
+			connect.WithSchema(controlMethods.ByName("CreateReceiver")),
+			connect.WithClientOptions(opts...),
+		),
+		listReceivers: connect.NewClient[v1.ListReceiversRequest, v1.ListReceiversResponse](
+			httpClient,
+			baseURL+ControlListReceiversProcedure,
+			connect.WithSchema(controlMethods.ByName("ListReceivers")),
+			connect.WithClientOptions(opts...),
+		),
+		testReceiver: connect.NewClient[v1.TestReceiverRequest, v1.TestReceiverResponse](
+			httpClient,
+			baseURL+ControlTestReceiverProcedure,
+			connect.WithSchema(controlMethods.ByName("TestReceiver")),
+			connect.WithClientOptions(opts...),
+		),
+		removeReceiver: connect.NewClient[v1.RemoveReceiverRequest, v1.RemoveReceiverResponse](
+			httpClient,
+			baseURL+ControlRemoveReceiverProcedure,
+			connect.WithSchema(controlMethods.ByName("RemoveReceiver")),
 			connect.WithClientOptions(opts...),
 		),
 		createService: connect.NewClient[v1.CreateServiceRequest, v1.CreateServiceResponse](
@@ -940,6 +972,10 @@ type controlClient struct {
 	moveAddress       *connect.Client[v1.MoveAddressRequest, v1.MoveAddressResponse]
 	listAddresses     *connect.Client[v1.ListAddressesRequest, v1.ListAddressesResponse]
 	removeAddress     *connect.Client[v1.RemoveAddressRequest, v1.RemoveAddressResponse]
+	createReceiver    *connect.Client[v1.CreateReceiverRequest, v1.CreateReceiverResponse]
+	listReceivers     *connect.Client[v1.ListReceiversRequest, v1.ListReceiversResponse]
+	testReceiver      *connect.Client[v1.TestReceiverRequest, v1.TestReceiverResponse]
+	removeReceiver    *connect.Client[v1.RemoveReceiverRequest, v1.RemoveReceiverResponse]
 	createService     *connect.Client[v1.CreateServiceRequest, v1.CreateServiceResponse]
 	updateService     *connect.Client[v1.UpdateServiceRequest, v1.UpdateServiceResponse]
 	listServices      *connect.Client[v1.ListServicesRequest, v1.ListServicesResponse]
@@ -1080,6 +1116,26 @@ func (c *controlClient) ListAddresses(ctx context.Context, req *connect.Request[
 // RemoveAddress calls shoal.v1.Control.RemoveAddress.
 func (c *controlClient) RemoveAddress(ctx context.Context, req *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error) {
 	return c.removeAddress.CallUnary(ctx, req)
+}
+
+// CreateReceiver calls shoal.v1.Control.CreateReceiver.
+func (c *controlClient) CreateReceiver(ctx context.Context, req *connect.Request[v1.CreateReceiverRequest]) (*connect.Response[v1.CreateReceiverResponse], error) {
+	return c.createReceiver.CallUnary(ctx, req)
+}
+
+// ListReceivers calls shoal.v1.Control.ListReceivers.
+func (c *controlClient) ListReceivers(ctx context.Context, req *connect.Request[v1.ListReceiversRequest]) (*connect.Response[v1.ListReceiversResponse], error) {
+	return c.listReceivers.CallUnary(ctx, req)
+}
+
+// TestReceiver calls shoal.v1.Control.TestReceiver.
+func (c *controlClient) TestReceiver(ctx context.Context, req *connect.Request[v1.TestReceiverRequest]) (*connect.Response[v1.TestReceiverResponse], error) {
+	return c.testReceiver.CallUnary(ctx, req)
+}
+
+// RemoveReceiver calls shoal.v1.Control.RemoveReceiver.
+func (c *controlClient) RemoveReceiver(ctx context.Context, req *connect.Request[v1.RemoveReceiverRequest]) (*connect.Response[v1.RemoveReceiverResponse], error) {
+	return c.removeReceiver.CallUnary(ctx, req)
 }
 
 // CreateService calls shoal.v1.Control.CreateService.
@@ -1500,6 +1556,11 @@ type ControlHandler interface {
 	ListAddresses(context.Context, *connect.Request[v1.ListAddressesRequest]) (*connect.Response[v1.ListAddressesResponse], error)
 	// Returns when no node that reports to the leader has the address.
 	RemoveAddress(context.Context, *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error)
+	// Receivers are told of problems. CreateReceiver fails unless a first message arrives.
+	CreateReceiver(context.Context, *connect.Request[v1.CreateReceiverRequest]) (*connect.Response[v1.CreateReceiverResponse], error)
+	ListReceivers(context.Context, *connect.Request[v1.ListReceiversRequest]) (*connect.Response[v1.ListReceiversResponse], error)
+	TestReceiver(context.Context, *connect.Request[v1.TestReceiverRequest]) (*connect.Response[v1.TestReceiverResponse], error)
+	RemoveReceiver(context.Context, *connect.Request[v1.RemoveReceiverRequest]) (*connect.Response[v1.RemoveReceiverResponse], error)
 	CreateService(context.Context, *connect.Request[v1.CreateServiceRequest]) (*connect.Response[v1.CreateServiceResponse], error)
 	UpdateService(context.Context, *connect.Request[v1.UpdateServiceRequest]) (*connect.Response[v1.UpdateServiceResponse], error)
 	ListServices(context.Context, *connect.Request[v1.ListServicesRequest]) (*connect.Response[v1.ListServicesResponse], error)
@@ -1704,6 +1765,30 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlRemoveAddressProcedure,
 		svc.RemoveAddress,
 		connect.WithSchema(controlMethods.ByName("RemoveAddress")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlCreateReceiverHandler := connect.NewUnaryHandler(
+		ControlCreateReceiverProcedure,
+		svc.CreateReceiver,
+		connect.WithSchema(controlMethods.ByName("CreateReceiver")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListReceiversHandler := connect.NewUnaryHandler(
+		ControlListReceiversProcedure,
+		svc.ListReceivers,
+		connect.WithSchema(controlMethods.ByName("ListReceivers")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlTestReceiverHandler := connect.NewUnaryHandler(
+		ControlTestReceiverProcedure,
+		svc.TestReceiver,
+		connect.WithSchema(controlMethods.ByName("TestReceiver")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRemoveReceiverHandler := connect.NewUnaryHandler(
+		ControlRemoveReceiverProcedure,
+		svc.RemoveReceiver,
+		connect.WithSchema(controlMethods.ByName("RemoveReceiver")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlCreateServiceHandler := connect.NewUnaryHandler(
@@ -2212,6 +2297,14 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListAddressesHandler.ServeHTTP(w, r)
 		case ControlRemoveAddressProcedure:
 			controlRemoveAddressHandler.ServeHTTP(w, r)
+		case ControlCreateReceiverProcedure:
+			controlCreateReceiverHandler.ServeHTTP(w, r)
+		case ControlListReceiversProcedure:
+			controlListReceiversHandler.ServeHTTP(w, r)
+		case ControlTestReceiverProcedure:
+			controlTestReceiverHandler.ServeHTTP(w, r)
+		case ControlRemoveReceiverProcedure:
+			controlRemoveReceiverHandler.ServeHTTP(w, r)
 		case ControlCreateServiceProcedure:
 			controlCreateServiceHandler.ServeHTTP(w, r)
 		case ControlUpdateServiceProcedure:
@@ -2427,6 +2520,22 @@ func (UnimplementedControlHandler) ListAddresses(context.Context, *connect.Reque
 
 func (UnimplementedControlHandler) RemoveAddress(context.Context, *connect.Request[v1.RemoveAddressRequest]) (*connect.Response[v1.RemoveAddressResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RemoveAddress is not implemented"))
+}
+
+func (UnimplementedControlHandler) CreateReceiver(context.Context, *connect.Request[v1.CreateReceiverRequest]) (*connect.Response[v1.CreateReceiverResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.CreateReceiver is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListReceivers(context.Context, *connect.Request[v1.ListReceiversRequest]) (*connect.Response[v1.ListReceiversResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListReceivers is not implemented"))
+}
+
+func (UnimplementedControlHandler) TestReceiver(context.Context, *connect.Request[v1.TestReceiverRequest]) (*connect.Response[v1.TestReceiverResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.TestReceiver is not implemented"))
+}
+
+func (UnimplementedControlHandler) RemoveReceiver(context.Context, *connect.Request[v1.RemoveReceiverRequest]) (*connect.Response[v1.RemoveReceiverResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RemoveReceiver is not implemented"))
 }
 
 func (UnimplementedControlHandler) CreateService(context.Context, *connect.Request[v1.CreateServiceRequest]) (*connect.Response[v1.CreateServiceResponse], error) {

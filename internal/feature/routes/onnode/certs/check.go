@@ -8,8 +8,6 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/base/shellcmd"
-	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
 	"github.com/shoalnet/shoal/internal/node/assignment"
@@ -91,10 +89,7 @@ func summarize(problems []doctor.Finding, hosts int) []doctor.Finding {
 func clusterFindings(routes []*shoalv1.RouteInfo) (problems []doctor.Finding, hosts int) {
 	for host, c := range client.Certificates(routes) {
 		hosts++
-		text, hint := client.CertificateProblem(host, c), "see 'shoal route inspect "+shellcmd.Quote(host)+"'"
-		if c.Failures > 0 {
-			hint = "Shoal tries again by itself, or at once with " + advice.RenewCertificate.For(host)
-		}
+		text, hint := client.CertificateProblem(host, c), client.CertificateHint(host, c)
 		switch c.State {
 		case spec.CertificateFailed, spec.CertificateIncomplete, spec.CertificateExpired:
 			problems = append(problems, doctor.Error(text, hint))
