@@ -48,7 +48,7 @@ func (n *Notifier) Lead(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { d.deliver(ctx) })
 
-	s := &surveyor{c: n.cfg.Agent, doctor: &problems.Examiner{Client: n.cfg.Agent, Every: examineEvery}}
+	s := &surveyor{c: n.cfg.Agent, doctor: &problems.Examiner{Client: n.cfg.Agent, Every: examineEvery}, log: n.h.Log}
 	wg.Go(func() { s.doctor.Run(ctx) })
 	for wait := grace; sleep.For(ctx, wait); wait = surveyEvery {
 		if !n.hasReaders() {

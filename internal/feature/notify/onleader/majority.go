@@ -57,7 +57,9 @@ func (n *Notifier) WatchMajority(ctx context.Context) {
 			found.Problems = n.lostMajority(ctx)
 			patient = time.Now().Add(electionTime)
 		}
-		_ = d.note(ctx, found) // ownLedger never fails
+		if ctx.Err() == nil { // a manager that stops has no leader either
+			_ = d.note(ctx, found) // ownLedger never fails
+		}
 	}
 }
 

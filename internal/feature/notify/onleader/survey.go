@@ -2,6 +2,8 @@ package onleader
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -24,6 +26,7 @@ const (
 type surveyor struct {
 	c      *client.Client
 	doctor *problems.Examiner
+	log    *slog.Logger
 
 	objects []incidents.Problem // of services, volumes and certificates, as last read
 	down    []string            // the IDs of the nodes that were down then
@@ -53,10 +56,10 @@ func (s *surveyor) survey(ctx context.Context) (incidents.Survey, error) {
 		out.Silent[n.GetName()] = !s.doctor.Answered(n.GetId())
 	}
 	if time.Now().After(s.due) || !slices.Equal(down, s.down) {
-		if err := s.readObjects(ctx, names); err != nil {
-			return incidents.Survey{}, err
-		}
 		s.down = down
+		if err := s.readObjects(ctx, names); err != nil && !errors.Is(err, context.Canceled) { // the nodes are still reported
+			s.log.Warn("can't look for problems of services to report; retrying", "error", err)
+		}
 	}
 	found, _ := s.doctor.Findings()
 	out.Problems = append(ofNodes(nodes, found), s.objects...)
