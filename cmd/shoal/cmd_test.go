@@ -39,7 +39,7 @@ func TestCompletion(t *testing.T) {
 		"node ls --filter role=":          "role=manager role=worker",
 		"node ls -f availability=d":       "availability=active availability=pause availability=drain",
 		"net ls -f driver=":               "driver=overlay driver=bridge driver=macvlan driver=ipvlan driver=host driver=null",
-		"events -f type=":                 "type=network type=service type=task type=node type=volume type=address type=route type=certificate type=cluster",
+		"events -f type=":                 "type=network type=service type=task type=node type=volume type=address type=route type=certificate type=cluster type=receiver",
 		"svc ls -f mode=":                 "mode=replicated mode=global mode=replicated-job mode=global-job mode=attached mode=vip mode=dnsrr",
 		"service update --endpoint-mode ": "vip dnsrr",
 	} {
