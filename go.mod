@@ -36,7 +36,7 @@ require (
 	github.com/hashicorp/go-msgpack/v2 v2.1.5
 	github.com/hashicorp/golang-lru/v2 v2.0.7
 	github.com/hashicorp/memberlist v0.7.0
-	github.com/hashicorp/raft v1.8.0 // internal/control/internal/rafttimers writes its private field conf, and resigns by a forged heartbeat: run those tests after an upgrade
+	github.com/hashicorp/raft v1.8.0 // internal/control/internal/rafttimers writes its private field conf, and resigns by a forged heartbeat; diskguard sets a field of its futures: run those tests after an upgrade
 	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // v2.3.1 imports go-metrics/compat, which go-metrics v0.7.0 lacks
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
 	github.com/klauspost/compress v1.21.1

@@ -118,8 +118,8 @@ func (g *Guard) Busy() bool { return g.cfg.Disk.Waiting() >= busy }
 
 // Await waits until Raft has decided, or ctx ends, or there is a Refusal. In the last two cases the outcome is open.
 func (g *Guard) Await(ctx context.Context, f raft.Future) error {
-	decided := make(chan error, 1)
-	go func() { decided <- f.Error() }() // Raft answers when it is applied, when the leader falls, or when it ends
+	decided, abandon := outcome(f)
+	defer abandon()
 	for {
 		g.mu.Lock()
 		changed := g.changed
