@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -80,6 +81,7 @@ func newStage(s site, flags string) *stage {
 			st.ways = append(st.ways, w)
 		}
 	}
+	st.avoidBoundPorts()
 	st.awaitWays()
 	return st
 }
@@ -93,6 +95,21 @@ func (st *stage) awaitWays() {
 			}
 			return c.Close()
 		})
+	}
+}
+
+// avoidBoundPorts keeps the scenes off the ports that the clients' namespaces use already. A task's name server has two
+// that the kernel has chosen.
+func (st *stage) avoidBoundPorts() {
+	for _, w := range st.ways {
+		for _, file := range []string{"tcp", "udp", "tcp6", "udp6"} {
+			for _, socket := range st.procNet(w.from, file)[1:] {
+				_, hex, _ := strings.Cut(socket[1], ":")
+				port, err := strconv.ParseUint(hex, 16, 16)
+				st.must(err)
+				st.used[int(port)] = true
+			}
+		}
 	}
 }
 
