@@ -285,6 +285,7 @@ func TestLANFromConfigs(t *testing.T) {
 	s.fails("node1", "node node1 lacks device eth1", "shoal run --rm --node node1 --network lan -- true")
 
 	s.dockerCLI("node2").must(config, "ens18", "192.0.2.64/30")
+	s.ok("node1", "shoal svc scale web=1") // waits until the managers know of node2's device
 	s.ok("node3", "shoal net create --config-only --subnet 192.0.2.0/24 -o parent=enp3s0 --ip-range 192.0.2.128/30 cfg")
 	s.ok("node1", "shoal svc scale web=6")
 	before := map[int]string{}
