@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,6 +51,8 @@ func (p Pair) Objects(ctx context.Context, seed, rounds uint64) (found []Differe
 			if first["Mode"] != nil {
 				second["Mode"] = first["Mode"] // neither server changes it
 			}
+			spareVolume(first)
+			spareVolume(second)
 			if err := both(sides, func(r *run) { r.postAndRead(o, first, second) }); err != nil {
 				return found, fmt.Errorf("%s %s: %w", o.name, compact(first), err)
 			}
@@ -63,6 +66,16 @@ func (p Pair) Objects(ctx context.Context, seed, rounds uint64) (found []Differe
 		}
 	}
 	return found, nil
+}
+
+// spareVolume takes the mounts from a service whose replicas each need a node for their port. Shoal refuses those, because
+// only one node has the volume.
+func spareVolume(service map[string]any) {
+	onHost := slices.ContainsFunc(items(service, "EndpointSpec", "Ports"), func(p any) bool { return text(p, "PublishMode") == "host" })
+	program, _ := at(service, "TaskTemplate", "ContainerSpec").(map[string]any)
+	if onHost && compact(at(service, "Mode", "Replicated", "Replicas")) == "2" {
+		delete(program, "Mounts")
+	}
 }
 
 func compact(v any) string { b, _ := json.Marshal(v); return string(b) } // it was decoded from JSON
