@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"os"
+	goruntime "runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -27,6 +28,8 @@ func (x *hungExecutor) Start(_ context.Context, b runtime.Box) (int, error) {
 		return 0, err
 	}
 	defer group.Close()
+	goruntime.LockOSThread() // else another thread may leave the group, and the test's process stays in it
+	defer goruntime.UnlockOSThread()
 	x.pid, err = group.Fork("/bin/sh", b.Spec.Command, &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{}})
 	return x.pid, err
 }
