@@ -120,8 +120,7 @@ func (a *Agent) forget() error {
 // that was left, or of an init or join that was cut short by the agent's death.
 func (a *Agent) removeClusterFiles() error {
 	errs := []error{durable.RemoveTwice(peer.Path(a.cfg.DataDir)), certs.Remove(a.cfg.DataDir, a.cfg.VolatileDir)}
-	errs = append(errs, os.RemoveAll(managerfiles.Notices(a.cfg.DataDir)))
-	for _, p := range []string{managerfiles.Mark(a.cfg.DataDir), control.NextPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), cache.Path(a.cfg.DataDir), cache.ChangesPath(a.cfg.DataDir), claims.Path(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), managerfiles.Lock(a.cfg.DataDir)} {
+	for _, p := range []string{managerfiles.Mark(a.cfg.DataDir), control.NextPath(a.cfg.DataDir), control.RaftDir(a.cfg.DataDir), control.LostPath(a.cfg.DataDir), cache.Path(a.cfg.DataDir), cache.ChangesPath(a.cfg.DataDir), claims.Path(a.cfg.DataDir), filepath.Join(a.cfg.DataDir, "gossip"), managerfiles.Lock(a.cfg.DataDir), managerfiles.Notices(a.cfg.DataDir)} {
 		errs = append(errs, os.RemoveAll(p))
 	}
 	return errors.Join(errs...)

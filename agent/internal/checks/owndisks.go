@@ -7,6 +7,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/shoalnet/shoal/agent/internal/disk"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/node/metrics"
 	"github.com/shoalnet/shoal/internal/runtime"
@@ -62,7 +63,7 @@ func withOwnDisks(ctx context.Context, disks []*volumeDisk, own OwnDisks) []*vol
 	})
 	// The agent reports it as a problem when its own disk is full.
 	return slices.DeleteFunc(disks, func(d *volumeDisk) bool {
-		full := d.freeBytes < fullBytes/2 || d.inodes > 0 && d.freeInodes == 0
+		full := d.freeBytes < disk.MinRoom || d.inodes > 0 && d.freeInodes == 0
 		return full && d.agent && len(d.volumes) == 0
 	})
 }

@@ -45,9 +45,9 @@ var descDisk = metrics.Desc("disk_faults", "Things that the node could not keep 
 // Collect sends the number of faults.
 func (list Faults) Collect(out metrics.Sink) { out.Gauge(descDisk, float64(len(list()))) }
 
-// minRoom is what the data directory's disk must have free, bytes: less than one page of
+// MinRoom is what the data directory's disk must have free, bytes: less than one page of
 // output for each of some hundred tasks is as good as nothing.
-const minRoom = 512 << 10
+const MinRoom = 512 << 10
 
 // Room returns an error if the disk of a directory is full or read-only.
 func Room(dir string) error {
@@ -58,7 +58,7 @@ func Room(dir string) error {
 	if st.Flags&unix.ST_RDONLY != 0 {
 		return fmt.Errorf("the disk of %s is read-only", dir)
 	}
-	if free := st.Bavail * uint64(st.Bsize); st.Blocks > 0 && free < minRoom {
+	if free := st.Bavail * uint64(st.Bsize); st.Blocks > 0 && free < MinRoom {
 		return fmt.Errorf("the disk of %s is full (%s free)", dir, units.HumanSize(float64(free)))
 	}
 	if st.Files > 0 && st.Ffree == 0 {
