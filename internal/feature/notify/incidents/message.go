@@ -87,10 +87,12 @@ func beginMessage(begun, effects []Problem) notice.Message {
 
 func endMessage(ended []notice.Incident) notice.Message {
 	var titles, paragraphs []string
+	seen := map[string]bool{}
 	for _, i := range ended {
-		if slices.Contains(titles, i.Title) {
+		if seen[i.Title] {
 			continue
 		}
+		seen[i.Title] = true
 		took := units.HumanDuration(time.Duration(i.Ended-i.Began) * time.Millisecond)
 		titles, paragraphs = append(titles, i.Title), append(paragraphs, "Resolved: "+i.Title+". It lasted "+strings.ToLower(took)+".")
 	}

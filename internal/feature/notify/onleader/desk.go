@@ -2,7 +2,6 @@ package onleader
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -127,7 +126,7 @@ func (d *desk) record(ctx context.Context, r notice.Receiver, m notice.Message, 
 			return l.WithFault(r.Name, "").Without(func(o notice.Message, to string) bool { return o.ID == m.ID && to == r.Name })
 		case l.Fault(r.Name) == "":
 			d.log.Warn("can't reach a receiver of notifications; retrying", "receiver", r.Name, "error", failure)
-			return l.WithFault(r.Name, fmt.Sprint(failure))
+			return l.WithFault(r.Name, failure.Error())
 		}
 		return l
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/durable"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
+	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/feature/notify/incidents"
 	"github.com/shoalnet/shoal/internal/feature/ui/problems"
@@ -67,7 +68,9 @@ func (n *Notifier) WatchMajority(ctx context.Context) {
 func (n *Notifier) lostMajority(ctx context.Context) []incidents.Problem {
 	ctx, cancel := context.WithTimeout(ctx, doctorWait)
 	defer cancel()
-	p := problems.Problem{Title: "The managers have no leader", Text: "Nothing can be changed.", Hint: "run 'shoal doctor' on a manager"}
+	p := incidents.Problem{
+		Key: majorityKey, Title: "The managers have no leader", Text: "Nothing can be changed.", Hint: "run 'shoal doctor' on a manager",
+	}
 	var self spec.Node
 	var nodes []spec.Node
 	n.h.Read(func(st *state.State) {
@@ -80,8 +83,7 @@ func (n *Notifier) lostMajority(ctx context.Context) []incidents.Problem {
 		if c.GetName() != "managers" {
 			continue
 		}
-		f := problems.Found(self.Name, c)
-		unreached = append(unreached, cause.NodesOf(f.Why())...)
+		unreached = append(unreached, cause.NodesOf(causeof.Check(c))...)
 		if c.GetStatus() == problems.LevelError {
 			p.Text, p.Hint = prose.Sentence(c.GetMessage()), c.GetHint()
 		}
@@ -89,7 +91,7 @@ func (n *Notifier) lostMajority(ctx context.Context) []incidents.Problem {
 	if id, _ := n.cfg.Leader(); id != "" || !firstOfRest(self, nodes, unreached) {
 		return nil
 	}
-	return []incidents.Problem{plain(p, majorityKey, 0)}
+	return []incidents.Problem{p}
 }
 
 // firstOfRest reports whether a manager has the lowest ID among those that it still reaches.
