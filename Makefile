@@ -83,9 +83,9 @@ generate: ## code from the .proto files, docs/reference/commands.md from the hel
 	go test -count 1 ./cmd/shoal -run '^TestReference$$' -write-reference
 	SHOAL_UPDATE=1 go test -count 1 ./internal/tools/testsum -run '^TestManualHasTheTable$$'
 
-ebpf: ## the programs of the fast path, plain TCP and trace from their C source
+ebpf: ## the programs of the fast path, plain TCP, trace and standbys from their C source
 	@scripts/setup ebpf
-	go generate ./internal/plane/fastpath/tc ./internal/feature/plaintcp/host ./internal/feature/evidence/host
+	go generate ./internal/plane/fastpath/tc ./internal/feature/plaintcp/host ./internal/feature/evidence/host ./internal/kernel/writes
 
 ui: ## the web UI from its source in internal/feature/ui/web (needs Node.js 26)
 	@scripts/setup node

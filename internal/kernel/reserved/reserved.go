@@ -303,6 +303,8 @@ var Values = []Value{
 	{"tcx link", Host, "shoal_learn, shoal_receive", "eBPF programs of the host bypass on the underlay's device, while the agent runs"},
 	{"tracepoint link", Host, "shoal_received, shoal_sent, shoal_unsent, shoal_dropped, shoal_repeated, shoal_reanswer, shoal_ended",
 		"eBPF programs that report the headers of packets for trace and doctor, while the agent runs"},
+	{"tracepoint link", Host, "shoal_written, shoal_direct, shoal_dirtied, shoal_cut, shoal_freed, shoal_cleared, shoal_shifted, " +
+		"shoal_faulted, shoal_inode, shoal_journal", "eBPF programs that report which pages of a volume change, while it is copied"},
 	{"tc_index", Host, fmt.Sprintf("%#x", IndexBypass), "VXLAN packets that the host bypass learns from"},
 	{"tc_index", Network, fmt.Sprintf("%#x", IndexRules), "and a generation of rules: packets from which the fast path learns what these allow"},
 	{"tc_index", Network, fmt.Sprintf("%#x", IndexMerge), "packets of the host bypass that pass the next device to be merged"},
