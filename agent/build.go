@@ -41,6 +41,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/certs"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/openrequests"
 	"github.com/shoalnet/shoal/internal/feature/routes/onnode/proxy"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/moment"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/plugins"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/storage"
@@ -109,7 +110,7 @@ func (m *member) buildControl() {
 				Tuning: control.Tuning{LargeAbove: m.cfg.LargeAbove}, HostRoutes: m.cfg.HostRoutes, Resolvers: m.cfg.Resolvers, Log: m.log,
 				DefaultIssuer: m.cfg.DefaultIssuer, DNSCommand: m.cfg.DNSCommand, Moved: m.finder.Moved,
 				Outside: m.cfg.Outside, Disk: m.disk, ImagePlatforms: imagesnode.Platforms(m.cfg.Images),
-				Agent: client.New(m.cfg.Socket),
+				Agent: client.New(m.cfg.Socket), Dial: m.dial,
 			}
 		},
 	})
@@ -275,7 +276,11 @@ func (m *member) buildStorage(id identity.Identity) {
 	m.plugins = &plugins.Watcher{Store: m.cfg.Volumes, Changed: m.reports.Wake}
 	m.mover = mover.New(mover.Config{
 		Filled: m.storage().Filled,
-		Node:   id.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
+		Tasks:  func(ctx context.Context) []moment.Task { return m.api.Programs(ctx) },
+		Freeze: func(ctx context.Context, ids []string) (func() (time.Duration, bool), error) {
+			return m.tasks.Freeze(ctx, ids)
+		},
+		Node: id.NodeID, Store: m.cfg.Volumes, Managers: m.client, Dial: m.dial, Checkpoint: m.cache.Save, Log: m.log,
 		Users: func(ctx context.Context, name string, running bool) ([]string, error) {
 			return m.api.VolumeUsers(ctx, name, running)
 		},

@@ -286,7 +286,7 @@ func ToPorts(in []*shoalv1.Port) ([]spec.Port, error) {
 func ServiceSpec(s spec.ServiceSpec) *shoalv1.ServiceSpec {
 	out := plainServiceSpec(&s)
 	out.Networks, out.Task, out.Ports = NetworkAttachments(s.Networks), TaskSpec(s.Task), Ports(s.Ports)
-	out.Routes = Routes(s.Routes)
+	out.Routes, out.Volumes = Routes(s.Routes), volumeSettings(s.Volumes)
 	out.Update, out.Rollback, out.Balance = UpdateConfig(s.Update), UpdateConfig(s.Rollback), Balance(s.Balance)
 	return out
 }
@@ -295,7 +295,7 @@ func ServiceSpec(s spec.ServiceSpec) *shoalv1.ServiceSpec {
 func ToServiceSpec(s *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
 	out := toPlainServiceSpec(s)
 	out.Update, out.Rollback = ToUpdateConfig(s.GetUpdate()), ToUpdateConfig(s.GetRollback())
-	out.Balance = ToBalance(s.GetBalance())
+	out.Balance, out.Volumes = ToBalance(s.GetBalance()), toVolumeSettings(s.GetVolumes())
 	var err error
 	if out.Networks, err = ToNetworkAttachments(s.GetNetworks()); err != nil {
 		return spec.ServiceSpec{}, err

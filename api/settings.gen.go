@@ -488,3 +488,41 @@ func toPlainBalance(in *shoalv1.Balance) spec.Balance {
 		Prefer:   in.GetPrefer(),
 	}
 }
+
+// plainVolumeSettings returns a message with the plain fields of in.
+func plainVolumeSettings(in *spec.VolumeSettings) *shoalv1.VolumeSettings {
+	return &shoalv1.VolumeSettings{
+		Name:         in.Name,
+		StandbyMs:    in.Standby.Milliseconds(),
+		AutoFailover: in.AutoFailover,
+	}
+}
+
+// toPlainVolumeSettings is the inverse of plainVolumeSettings.
+func toPlainVolumeSettings(in *shoalv1.VolumeSettings) spec.VolumeSettings {
+	return spec.VolumeSettings{
+		Name:         in.GetName(),
+		Standby:      time.Duration(in.GetStandbyMs()) * time.Millisecond,
+		AutoFailover: in.GetAutoFailover(),
+	}
+}
+
+// plainBackup returns a message with the plain fields of in.
+func plainBackup(in *spec.Backup) *shoalv1.Backup {
+	return &shoalv1.Backup{
+		Schedule:   in.Schedule,
+		Repository: in.Repository,
+		Secret:     in.Secret,
+		Keep:       in.Keep,
+	}
+}
+
+// toPlainBackup is the inverse of plainBackup.
+func toPlainBackup(in *shoalv1.Backup) spec.Backup {
+	return spec.Backup{
+		Schedule:   in.GetSchedule(),
+		Repository: in.GetRepository(),
+		Secret:     in.GetSecret(),
+		Keep:       in.GetKeep(),
+	}
+}

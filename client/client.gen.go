@@ -139,6 +139,11 @@ func GivenUp(s *shoalv1.Service, tasks []*shoalv1.Task) []*shoalv1.Task {
 	return plain.GivenUp(s, tasks)
 }
 
+// HasAge reports whether a standby is known to have a complete copy.
+func HasAge(sb *shoalv1.Standby) bool {
+	return plain.HasAge(sb)
+}
+
 // IsRetryable reports whether err means that an agent or the leader is unreachable at the
 // moment, so that the same call may succeed later.
 func IsRetryable(err error) bool {
@@ -260,6 +265,16 @@ func ServicesOf(t *shoalv1.Task) []string {
 // Short reports whether a service has fewer running replicas than it should. A job never has.
 func Short(s *shoalv1.Service) bool {
 	return plain.Short(s)
+}
+
+// StandbyAge returns the age of a standby that has one.
+func StandbyAge(sb *shoalv1.Standby) time.Duration {
+	return plain.StandbyAge(sb)
+}
+
+// StandbyLine says where a standby is, and how old, like "node2, 8s old".
+func StandbyLine(sb *shoalv1.Standby) string {
+	return plain.StandbyLine(sb)
 }
 
 // Unplaced returns why the managers find no node for a task, and what its user can do. It returns
@@ -495,15 +510,32 @@ func (c *Client) AwaitRoutes(ctx context.Context, req *shoalv1.ListRoutesRequest
 	return c.plain().AwaitRoutes(ctx, req, most)
 }
 
+// AwaitStandby waits until a volume has a complete standby, or none if it isn't wanted. show gets the first copy as if it
+// were a move. A volume that no replica has written to yet needs no wait.
+func (c *Client) AwaitStandby(ctx context.Context, volume string, wanted bool, show func(*shoalv1.VolumeMove)) error {
+	return c.plain().AwaitStandby(ctx, volume, wanted, show)
+}
+
 // AwaitTurns is [Client.AwaitEmpty], and shows only the lines of progress.
 func (c *Client) AwaitTurns(ctx context.Context, node string, show func(line string)) error {
 	return c.plain().AwaitTurns(ctx, node, show)
+}
+
+// BestStandby returns the newest standby that a volume's replica can start on. from is the name or ID of its source, and
+// may be empty.
+func (c *Client) BestStandby(ctx context.Context, volume, from string) (best *shoalv1.Standby, err error) {
+	return c.plain().BestStandby(ctx, volume, from)
 }
 
 // Blobs returns the current versions of all secrets or configs, or those that refs name. Their
 // data may be missing.
 func (c *Client) Blobs(ctx context.Context, kind spec.BlobKind, refs ...string) ([]*shoalv1.Blob, error) {
 	return c.plain().Blobs(ctx, kind, refs...)
+}
+
+// ChangeManagersBackup changes the settings for the backups of the managers' state.
+func (c *Client) ChangeManagersBackup(ctx context.Context, change func(*spec.Backup)) error {
+	return c.plain().ChangeManagersBackup(ctx, change)
 }
 
 // Converge waits until a service has as many running tasks as it wants, and every
@@ -661,6 +693,11 @@ func (c *Client) RollbackNetworks(ctx context.Context) (map[string]bool, error) 
 // Routes returns the routes that req selects, with their certificates.
 func (c *Client) Routes(ctx context.Context, req *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error) {
 	return c.plain().Routes(ctx, req)
+}
+
+// RunBackup has a backup of a volume made, or of the managers' state, and returns its ID.
+func (c *Client) RunBackup(ctx context.Context, volume string) (id string, err error) {
+	return c.plain().RunBackup(ctx, volume)
 }
 
 // RunningTask is Task for what its node can do without the managers: of a task

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,99 +18,6 @@ import (
 	"github.com/shoalnet/shoal/internal/lab"
 	"github.com/shoalnet/shoal/internal/runtime/cgroup"
 )
-
-// backupPage writes the files of docs/operate/backup.md below a directory, and returns its two scripts: for the first backup,
-// and for the restore.
-func backupPage(t *testing.T, root string) (first, restore string) {
-	page, err := os.ReadFile(filepath.Join(repo, "docs/operate/backup.md"))
-	below := regexp.MustCompile(`(/etc/shoal|/etc/systemd|/usr/local|/mnt|/var/cache|/run)/`)
-	var scripts []string
-	for _, block := range regexp.MustCompile("(?s)```(sh|bash|ini)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		text := below.ReplaceAllString(block[2], root+"$0")
-		if block[1] == "sh" {
-			scripts = append(scripts, text)
-			continue
-		}
-		file := regexp.MustCompile(`(?m)^# (/\S+)$`).FindStringSubmatch(text)[1]
-		err = errors.Join(err, os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o644))
-	}
-	if err := errors.Join(err, os.Mkdir(filepath.Join(root, "run"), 0o755)); err != nil || len(scripts) != 2 {
-		t.Fatalf("the page has %d scripts: %v", len(scripts), err)
-	}
-	// The lab has no systemd. So that checks the units, and the shell runs the service's command.
-	systemctl := fmt.Sprintf(`set -e
-systemctl() (
-  cd %s/etc/systemd/system; unit=${!#}
-  case $1 in
-  enable) SYSTEMD_UNIT_PATH=$PWD: systemd-analyze verify --man=no "$unit" "${unit%%.timer}.service" 2>&1 | { ! grep shoal-backup; };;
-  start) volume=${unit#*@}; unset ${!RESTIC_*}
-    set -a; . "$(sed -n 's/^EnvironmentFile=//p' shoal-backup@.service)"
-    $(sed -n "s/%%i/${volume%%.service}/; s/^ExecStart=//p" shoal-backup@.service);;
-  esac
-)
-`, root)
-	return systemctl + scripts[0], systemctl + scripts[1]
-}
-
-// TestBackupOfPostgreSQL follows docs/operate/backup.md with a database under writes.
-func TestBackupOfPostgreSQL(t *testing.T) {
-	long(t)
-	t.Parallel()
-	needContainers(t, "mmdebstrap", "restic", "systemd-analyze")
-	d := &databases{site: own(t, "backup", lab.Options{Nodes: 2, Containers: true}), dir: t.TempDir()}
-	d.loadExamples()
-	d.ok("node1", "shoal net create app")
-	d.ok("node1", "shoal svc create --name db --network app --update-monitor 200ms --constraint node.hostname==node1 "+
-		"--health-cmd 'pg_isready -h localhost' --health-interval 300ms --health-retries 1 --health-start-period 2m "+
-		"--env POSTGRES_USER=app --env POSTGRES_PASSWORD=secret --mount source=pg,target=/var/lib/postgresql/data postgres:debian "+
-		"postgres -c max_wal_size=32MB -c min_wal_size=32MB -c shared_buffers=1MB")
-	d.ok("node1", "shoal run -d --name w-db --node node2 --network app -- python3 %s write db %s/db.acked", d.script(), d.dir)
-	d.writes("db")
-	// Transfers keep a sum, and cause checkpoints.
-	const sql = "shoal exec db.1 psql -U app -d postgres -Atc '%s'"
-	d.ok("node1", sql, "create table accounts as select n, 0 as money, repeat(n::text, 50) from generate_series(1, 20000) n")
-	d.ok("node1", "shoal exec -d db.1 sh -c '%s'", `while psql -U app -d postgres -c "update accounts set money = money + n % 2 * 2 - 1"; do :; done`)
-	replica := d.runsOnce("db")
-
-	first, restore := backupPage(t, d.dir)
-	bash := func(script string) result { return d.on("node1", "bash", "-c", script) }
-	acked := d.numbers("db.acked")
-	if r := bash(first); r.code != 0 || !strings.Contains(r.err, "pg: paused db.1") {
-		t.Fatalf("the first backup: exit status %d\n%s%s", r.code, r.out, r.err)
-	}
-	start, _, _ := strings.Cut(first, "chmod")
-	start += "systemctl start shoal-backup@pg.service"
-	for range 2 {
-		d.writes("db")
-		acked = d.numbers("db.acked")
-		if r := bash(start); r.code != 0 {
-			t.Fatalf("a further backup: exit status %d\n%s%s", r.code, r.out, r.err)
-		}
-	}
-	// The export of the newest snapshot breaks off.
-	broken := "shoal() { command shoal \"$@\" | head -c 100000; return 1; }; export -f shoal\n"
-	if r := bash(broken + start); r.code == 0 {
-		t.Fatalf("a backup whose export has failed succeeds:\n%s%s", r.out, r.err)
-	}
-	if now := d.runsOnce("db"); now.ID != replica.ID {
-		t.Fatalf("the backups have replaced the replica with %s", now.Name)
-	}
-
-	d.ok("node1", "shoal kill -s STOP w-db")
-	d.ok("node1", sql, "drop table numbers")
-	if r := bash(restore); r.code != 0 {
-		t.Fatalf("the restore: exit status %d\n%s%s", r.code, r.out, r.err)
-	}
-	has := strings.Fields(d.ok("node1", sql, "select n from numbers"))
-	all := len(acked)
-	if missing := slices.DeleteFunc(acked, func(n string) bool { return slices.Contains(has, n) }); len(missing) > 0 {
-		t.Errorf("%d of %d acknowledged rows are missing", len(missing), all)
-	}
-	if got := d.ok("node1", sql, "select count(*), sum(money), max(money) > 0 from accounts"); got != "20000|0|t" {
-		t.Errorf("the accounts are %s", got)
-	}
-	t.Logf("all %d rows are there", all)
-}
 
 // frozen returns a function that reports whether the program of a task is frozen.
 func (s site) frozen(name string) func() bool {

@@ -273,6 +273,8 @@ type ServiceSpec struct {
 	ScheduleMissed string `json:"schedule_missed,omitempty" level:"28"`
 	// SchedulePaused lets the times pass without runs. A run that goes on isn't stopped.
 	SchedulePaused bool `json:"schedule_paused,omitempty" level:"28"`
+	// Volumes has the standbys and backups of the volumes that it writes to, by name.
+	Volumes []VolumeSettings `json:"volumes,omitempty" level:"30"`
 }
 
 // MaxDocker is the most bytes of [ServiceSpec.Docker].
@@ -358,6 +360,7 @@ func (s ServiceSpec) Clone() ServiceSpec {
 	s.Update, s.Rollback = s.Update.clone(), s.Rollback.clone()
 	s.AllowFrom, s.AllowTo = slices.Clone(s.AllowFrom), slices.Clone(s.AllowTo)
 	s.Balance.Prefer, s.Attach = slices.Clone(s.Balance.Prefer), slices.Clone(s.Attach)
+	s.Volumes = slices.Clone(s.Volumes)
 	return s
 }
 
@@ -389,7 +392,7 @@ func (s ServiceSpec) Validate() error {
 		return fmt.Errorf("service %s: listen timeout %s: use a whole number of milliseconds, like 90s", s.Name, s.ListenTimeout)
 	}
 	if err := cmp.Or(s.validateBalance(), s.validateOnMissingVolume(), s.validateSingleWriter(),
-		s.validateStableAddresses(), s.validateSchedule()); err != nil {
+		s.validateStableAddresses(), s.validateSchedule(), s.validateVolumes()); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	if len(s.Docker) > MaxDocker {

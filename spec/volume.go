@@ -136,6 +136,12 @@ type VolumeMove struct {
 	Phase   string   `json:"phase,omitempty" level:"8"`
 	// Drain is set if the managers began the move because From is drained.
 	Drain bool `json:"drain,omitempty" level:"8"`
+	// Standby is the ID of the standby on To that has the volumes, or some of them.
+	Standby string `json:"standby,omitempty" level:"30"`
+	// Failover is set if that copy takes over even if From doesn't answer. From then keeps its copy.
+	Failover bool `json:"failover,omitempty" level:"30"`
+	// Lossless is set for a failover whose source has sent its last changes.
+	Lossless bool `json:"lossless,omitempty" level:"30"`
 	// Opened is set once a replica has started on the target's copy.
 	Opened bool `json:"opened,omitempty" level:"8"`
 	// Leftover is the ID of the node that still has to remove the copy that isn't valid.
@@ -162,6 +168,8 @@ const (
 	VolumeLost      = "lost"       // the node no longer has the data
 	VolumeReader    = "reader"     // a replica reads another copy than the one that is written
 	VolumeMajority  = "majority"   // one node has most members of a service
+	VolumeStandby   = "standby"    // its standby is missing, too old, or can't take over
+	VolumeBackup    = "backup"     // its last backup has failed
 )
 
 // What a drain does to a replica that writes to a volume of the node.

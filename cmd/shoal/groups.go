@@ -10,7 +10,7 @@ import (
 // groups are the sections of 'shoal --help', with the everyday commands first.
 var groups = []struct{ title, commands string }{
 	{"Everyday commands", "stack svc ps logs exec run doctor ui"},
-	{"What services use", "address config image login logout net route secret volume"},
+	{"What services use", "address backup config image login logout net route secret volume"},
 	{"Watching and debugging", "events flows info inspect notify port port-forward stats top trace"},
 	{"Single tasks", "attach cp kill rename restart rm start stop wait"},
 	{"The cluster", "agent cluster import init join lab leave node snapshot upgrade"},

@@ -57,7 +57,7 @@ IPs and built-in DNS. Its commands follow Docker Swarm.`,
 	net := networkcmd.New(c)
 	addNodeCommands(c, root, net)
 	root.AddCommand(snapshotcmd.New(c), forwardcmd.New(c), upgradecmd.New(c))
-	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c))
+	root.AddCommand(net, nodecmd.New(c), servicecmd.New(c), volumecmd.New(c), volumecmd.Backup(c))
 	root.AddCommand(addresscmd.New(c), routecmd.New(c), notifycmd.New(c))
 	root.AddCommand(inspectcmd.New(c), logscmd.New(c), uicmd.New(c), mancmd.New(c))
 	root.AddCommand(slices.Concat(

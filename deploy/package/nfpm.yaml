@@ -19,6 +19,7 @@ depends:
   - kmod
 recommends:
   - containerd
+  - restic
 contents:
   - {src: bin/package/stage/shoal, dst: /usr/bin/shoal, file_info: {mode: 0755}}
   - {src: ../../bin/shoal, dst: /usr/lib/cni/shoal-cni, type: symlink, packager: deb}

@@ -61,6 +61,7 @@ func TestEveryCommandAndSetting(t *testing.T) {
 		maps.Copy(played, used(seed))
 		maps.Copy(played, used(plan.FirstRough+seed))
 		maps.Copy(played, used(plan.FirstData+seed))
+		maps.Copy(played, used(plan.FirstStandby+seed))
 	}
 	maps.DeleteFunc(open, func(name string, _ bool) bool { return played[name] })
 	reason := ""

@@ -30,7 +30,7 @@ const (
 var fixedSeeds = []uint64{148, 9325, 9424, 10134, 12221, 16414, 30973, 39245}
 
 // fixedDataSeeds are its days of data. Together they have each kind of mount.
-var fixedDataSeeds = []uint64{1_000_001_005, 1_000_001_044, 1_000_001_055, 1_000_001_091, 1_000_001_097}
+var fixedDataSeeds = []uint64{1_000_001_005, 1_000_001_044, 1_000_001_055, 1_000_001_091, 1_000_001_097, 2_000_000_001}
 
 func TestMain(m *testing.M) { os.Exit(world.Main(m.Run, atOnce)) }
 
@@ -48,6 +48,8 @@ func TestNewDays(t *testing.T) { search(t, play.Simulated, atOnce, 0) }
 
 // Only simulated nodes have directories of their own, and a file server.
 func TestNewDaysOfData(t *testing.T) { search(t, play.Simulated, atOnce, plan.FirstData) }
+
+func TestNewDaysOfStandbys(t *testing.T) { search(t, play.Simulated, atOnce, plan.FirstStandby) }
 
 func TestDaysInLab(t *testing.T) { search(t, play.InLab, 1, 0) }
 

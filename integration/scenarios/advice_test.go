@@ -24,6 +24,7 @@ var unfollowed = map[advice.Command]string{
 	advice.RemoveLostNode:   "only the page and a join that fails half-way propose it",
 	advice.LogIn:            "its state needs containerd's registry client",
 	advice.RaiseMemory:      "simulated nodes enforce no limits",
+	advice.Failover:         "it asks at a terminal, so the scenarios of standbys add --force",
 	advice.NewCredential:    "the user whose credential has expired can't connect to read it",
 }
 

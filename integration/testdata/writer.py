@@ -19,7 +19,8 @@ TIMEOUT = 5
 class Postgres:
     def __init__(self, host):
         self.c = psycopg2.connect(host=host, user="app", password="secret", dbname="postgres", connect_timeout=TIMEOUT,
-                                  options="-c statement_timeout=%d000" % TIMEOUT, tcp_user_timeout=TIMEOUT * 1000)
+                                  options="-c statement_timeout=%d000" % TIMEOUT, tcp_user_timeout=TIMEOUT * 1000,
+                                  keepalives_idle=1, keepalives_interval=1)  # the server may die before it answers
         self.c.autocommit = True
         self.q = self.c.cursor()
 

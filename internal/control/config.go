@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/control/internal/liveness"
 	"github.com/shoalnet/shoal/internal/peer"
@@ -95,6 +96,8 @@ type ManagerConfig struct {
 	Outside backends.Network
 	// Agent is a client of this node's agent, by which the manager looks for problems; nil: it reports none.
 	Agent *client.Client
+	// Dial returns a client of a node by its ID, by which the leader has backups made.
+	Dial func(node string) rpc.NodeClient
 	// ImagePlatforms returns the platforms of an image with a digest; nil: the leader can't look them up.
 	ImagePlatforms func(ctx context.Context, image, auth string) ([]string, error)
 }

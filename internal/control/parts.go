@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/control/internal/assign"
 	"github.com/shoalnet/shoal/internal/control/internal/attached"
 	"github.com/shoalnet/shoal/internal/control/internal/blobs"
@@ -30,6 +31,7 @@ import (
 	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
 	usersleader "github.com/shoalnet/shoal/internal/feature/users/onleader"
 	volumesleader "github.com/shoalnet/shoal/internal/feature/volumes/onleader"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/backups"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/leader/once"
 	"github.com/shoalnet/shoal/internal/model/pace"
@@ -61,6 +63,7 @@ type service struct {
 	*routesleader.Routes
 	*usersleader.Users
 	*volumesleader.Volumes
+	*backups.Backups
 }
 
 // add lists a part. The manager calls those of its methods that leader.Parts has.
@@ -103,6 +106,10 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	s.Images = add(m, imagesleader.New(h, cfg.Peer.Credentials()))
 	add(m, imagesleader.NewVariants(h, cfg.ImagePlatforms))
 	s.Volumes = add(m, volumesleader.New(h, volumesleader.Config{Confirm: m.confirm, StoreFetches: s.StoreFetches}))
+	s.Backups = add(m, backups.New(h, backups.Config{Self: cfg.Node.ID, Dial: cfg.Dial, Snapshot: func(ctx context.Context) ([]byte, error) {
+		resp, err := s.SaveSnapshot(ctx, &shoalv1.SaveSnapshotRequest{})
+		return resp.GetSnapshot(), err
+	}}))
 	add(m, canaryleader.New(h))
 	add(m, jobsleader.New(h))
 	s.Notifier = add(m, notifyleader.New(h, notifyleader.Config{
@@ -125,7 +132,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	s.Authority = add(m, trust.New(h, cfg.Node, s.Nodes, monitor))
 	s.Networks = networks.New(h, s.Steps, cfg.HostRoutes)
 	s.Networks.Resolvers = add(m, &networks.Resolvers{Own: cfg.Resolvers})
-	s.Services = services.New(h, found, s.Routes)
+	s.Services = services.New(h, found, s.Routes, s.Backups)
 	s.Containers = attached.New(h, s.Services, s.Networks)
 	s.Blobs = blobs.New(h)
 	s.Stacks = stacks.New(h)

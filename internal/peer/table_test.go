@@ -41,7 +41,7 @@ func TestWhoMay(t *testing.T) {
 			"/shoal.v1.Control/Report", "/shoal.v1.Control/TaskBlobs", "/shoal.v1.Control/CheckEndpoints", "/shoal.v1.Control/FindImage", "/shoal.v1.Node/ImageRead", LeaderPath, GreetingPath, MeshPath,
 			RelayPath,
 			"/shoal.v1.Control/ListAttachable", "/shoal.v1.Control/ListAttached", "/shoal.v1.Control/ChangeAttached", "/shoal.v1.Control/OfferAddress",
-			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Control/ChangeOwnTask",
+			"/shoal.v1.Control/SyncVolumes", "/shoal.v1.Node/VolumeRead", "/shoal.v1.Node/StandbyRead", "/shoal.v1.Control/ChangeOwnTask",
 			"/shoal.v1.Control/ProxyCertificates", "/shoal.v1.Control/ProxyChallenges",
 			"/shoal.v1.Control/RecordAudit", "/shoal.v1.Control/Authorize", "/shoal.v1.Control/ReadView",
 			"/shoal.v1.Control/CheckImages", "/shoal.v1.Control/RenewLeases", "/shoal.v1.Control/Adopt",

@@ -161,6 +161,11 @@ func told(v spec.Service) spec.Service {
 	if v.Spec.Scheduled() {
 		v.Spec.RestartCondition = spec.RestartNone // a node without managers must not repeat a run
 	}
+	if v.Spec.HasStandby() { // nodes need no more than that
+		v.Spec.Volumes = []spec.VolumeSettings{{Standby: spec.MinStandby}}
+	} else {
+		v.Spec.Volumes = nil
+	}
 	t := &v.Spec.Task
 	t.Env, t.RegistryAuth = nil, ""
 	if slices.ContainsFunc(t.Mounts, func(m spec.Mount) bool { return m.DriverOpts != nil }) {

@@ -253,6 +253,9 @@ func (s *State) removeBlob(c *RemoveBlob) Result {
 	if use := s.routing.use(b, s.proxy); use != "" {
 		return Result{Err: failf(ErrInUse, "secret %s is in use %s first", b.Name, use)}
 	}
+	if subject := s.savedWith(b); subject != "" {
+		return Result{Err: failf(ErrInUse, "secret %s is in use for the backups of %s: change or end these first", b.Name, subject)}
+	}
 	goes := func(o *spec.Blob) bool {
 		return o == b || o != nil && !b.Superseded && o.Kind == b.Kind && o.Name == b.Name
 	}

@@ -109,6 +109,8 @@ type Command struct {
 	HoldLease *HoldLease `json:"hold_lease,omitempty" level:"25"`
 
 	ChangeNotices *ChangeNotices `json:"change_notices,omitempty" level:"30"`
+	ChangeStandby *ChangeStandby `json:"change_standby,omitempty" level:"30"`
+	ChangeBackups *ChangeBackups `json:"change_backups,omitempty" level:"30"`
 }
 
 // Cluster is what is fixed at init.

@@ -101,7 +101,7 @@ func (s *State) specLevel(sp spec.ServiceSpec) int {
 	sp.Update, sp.Rollback, sp.ForceUpdate, sp.Constraints, sp.Platforms, sp.Docker = nil, nil, 0, nil, nil, ""
 	sp.Mode, sp.Spread, sp.MaxPerNode, sp.RestartCondition, sp.RestartWindow, sp.MaxConcurrent = "", nil, 0, "", 0, 0
 	sp.OnMissingVolume, sp.StableAddresses, sp.AutoRebalance, sp.SharesFiles = "", "", false, false
-	sp.BackendCheck, sp.BackendConstraints = "", nil
+	sp.BackendCheck, sp.BackendConstraints, sp.Volumes = "", nil, nil
 	sp.Schedule, sp.ScheduleTimezone, sp.ScheduleOverlap, sp.ScheduleMissed, sp.SchedulePaused = "", "", "", "", false
 	sp.Routes = forNodes(sp.Routes)
 	level, _ := NeedOf(sp)

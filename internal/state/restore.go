@@ -211,6 +211,8 @@ func (r restorer) tasks() error {
 		}
 	}
 	s.variants.restore(in.Variants)
+	s.volumes.restoreStandbys(in.Standbys)
+	s.volumes.recovered, s.backups = in.Recovered, in.Backups
 	return cmp.Or(s.volumes.restore(in.Volumes, in.Moves, s.index), s.fetches.restore(in.Fetches, s.tasks))
 }
 

@@ -57,7 +57,10 @@ type snapshot struct {
 
 	Deploys []*deploy `json:"deploys,omitempty" level:"28"`
 
-	Notices Notices `json:"notices,omitzero" level:"30"`
+	Notices   Notices        `json:"notices,omitzero" level:"30"`
+	Standbys  []spec.Standby `json:"standbys,omitempty" level:"30"`
+	Recovered int64          `json:"recovered,omitempty" level:"30"`
+	Backups   Backups        `json:"backups,omitzero" level:"30"`
 }
 
 type networkSnapshot struct {
@@ -122,6 +125,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 		out.Blobs = append(out.Blobs, *s.blobs[id])
 	}
 	out.Volumes, out.Moves = s.volumes.snapshot()
+	out.Standbys, out.Recovered, out.Backups = s.Standbys(), s.volumes.recovered, s.backups
 	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
 	out.Leases, out.Requests = s.writers.leases, s.requests.snapshot()
 	out.Fetches, out.Variants = s.fetches.snapshot(), s.variants.snapshot()

@@ -36,6 +36,7 @@ type State struct {
 
 	users    users
 	notices  Notices
+	backups  Backups
 	audit    auditLog
 	requests Requests
 
@@ -630,6 +631,10 @@ func (s *State) dispatch(c Command) Result {
 		return s.volumes.report(c.ReportVolumes)
 	case c.MoveVolume != nil:
 		return s.volumes.move(c.MoveVolume)
+	case c.ChangeStandby != nil:
+		return Result{Err: s.volumes.changeStandby(c.ChangeStandby)}
+	case c.ChangeBackups != nil:
+		return Result{Err: s.backups.change(c.ChangeBackups)}
 	case c.ReportImage != nil:
 		return s.fetches.report(c.ReportImage)
 	case c.NoteVariants != nil:

@@ -11,8 +11,10 @@ import (
 
 // ledger records which nodes have which named volumes, and which copy each replica writes to.
 type ledger struct {
-	byName map[string]*volume
-	moves  []*spec.VolumeMove // oldest first
+	byName    map[string]*volume
+	moves     []*spec.VolumeMove // oldest first
+	recovered int64              // when the managers were last recovered, in Unix milliseconds
+	standbys  []*spec.Standby    // oldest first
 
 	// Indices; not part of a snapshot.
 	byNode   map[string]map[string]*volume // by node ID, then name
@@ -110,6 +112,7 @@ func (l *ledger) transfer(name, from, to string, index uint64) {
 	}
 	v.rehome(from, to, func(string) bool { return true })
 	l.drop(v, from)
+	l.redirectStandbys(name, from, to, index)
 }
 
 // rehome gives the replicas of some services that have their home on one node another one, or none.

@@ -24,6 +24,8 @@ type MoveVolume struct {
 	Cancel bool   `json:"cancel,omitempty" level:"8"`
 	GiveUp bool   `json:"give_up,omitempty" level:"22"` // forget the copy on From instead
 	Now    int64  `json:"now,omitempty" level:"8"`      // Unix milliseconds, the leader's clock
+	// Failover is the ID of the standby that the replicas start on instead.
+	Failover string `json:"failover,omitempty" level:"30"`
 }
 
 // MoveStep is a node's word that it has done its part of a move's phase.
@@ -37,6 +39,7 @@ type MoveStep struct {
 const (
 	StepPrecopied = "precopied" // the target has most of the data
 	StepCopied    = "copied"    // the target has all of it, verified and on its disk
+	StepOlder     = "older"     // the target of a failover has the standby's copy, without the last changes
 	StepFailed    = "failed"    // the target has given up
 	StepRemoved   = "removed"   // the leftover copy is gone
 	StepKept      = "kept"      // the leftover copy can't be removed
@@ -202,6 +205,9 @@ func (vs *volumes) move(c *MoveVolume) Result {
 	if m := vs.moveByID(c.ID); m != nil { // the answer to an earlier try was lost
 		return moveResult(m)
 	}
+	if c.Failover != "" {
+		return vs.failover(c)
+	}
 	to, err := vs.env.node(c.To)
 	if err != nil {
 		return Result{Err: err}
@@ -268,6 +274,16 @@ func (vs *volumes) beginMove(m *spec.VolumeMove, now int64) error {
 	if why := vs.env.moveJudge(now).moveObstacle(m); why != "" {
 		return failf(ErrInUse, "can't move %s to %s: %s", volumesText(m.Volumes), vs.env.nodeName(m.To), why)
 	}
+	if sb := vs.standbyOn(m.To, m); sb != nil {
+		m.Standby = sb.ID
+	}
+	vs.addMove(m)
+	vs.setMovePhase(m, spec.MoveCopying, "", now)
+	return nil
+}
+
+// addMove adds a move, and forgets the oldest ones that have ended.
+func (vs *volumes) addMove(m *spec.VolumeMove) {
 	over := 0
 	for i, old := range slices.Backward(vs.moves) {
 		if !old.Active() && old.Leftover == "" {
@@ -277,8 +293,6 @@ func (vs *volumes) beginMove(m *spec.VolumeMove, now int64) error {
 		}
 	}
 	vs.moves = append(vs.moves, m)
-	vs.setMovePhase(m, spec.MoveCopying, "", now)
-	return nil
 }
 
 func volumesText(names []string) string {
@@ -315,6 +329,8 @@ func (vs *volumes) expects(node string, step MoveStep) bool {
 		return node == m.To && m.Phase == spec.MoveCopying && vs.env.moveJudge(0).moveWait(m).Text == ""
 	case StepCopied:
 		return node == m.To && m.Phase == spec.MoveFinishing
+	case StepOlder:
+		return node == m.To && m.Phase == spec.MoveFinishing && m.Failover
 	case StepFailed:
 		return node == m.To && m.Active() && m.Phase != spec.MoveStarting
 	case StepRemoved, StepKept:
@@ -335,7 +351,8 @@ func (vs *volumes) takeStep(node string, step MoveStep, now int64) {
 		} else {
 			vs.setMovePhase(m, spec.MoveStopping, "", now)
 		}
-	case StepCopied:
+	case StepCopied, StepOlder:
+		m.Lossless = m.Failover && step.Result == StepCopied
 		_, writers := vs.moveGroup(m.From, m.Volumes...)
 		for _, r := range writers {
 			vs.env.resumeUpdate(r.v, m.From, now)
@@ -378,8 +395,14 @@ func (vs *volumes) setMovePhase(m *spec.VolumeMove, phase, message string, now i
 	was := m.Phase
 	m.Phase, m.Message, m.Changed, m.Version = phase, message, now, vs.env.Index()
 	vs.env.replanAll()
+	if phase == spec.MoveStarting {
+		vs.dropStandbys(func(sb *spec.Standby) bool { return sb.ID == m.Standby })
+	}
 	for _, name := range m.Volumes {
 		switch {
+		case m.Failover && phase == spec.MoveStarting:
+			vs.takeOverFrom(name, m)
+		case m.Failover:
 		case phase == spec.MoveStarting:
 			vs.transfer(name, m.From, m.To, vs.env.Index())
 		case phase == spec.MoveFailed && was == spec.MoveStarting:
@@ -389,11 +412,12 @@ func (vs *volumes) setMovePhase(m *spec.VolumeMove, phase, message string, now i
 			c.Empty = false
 		}
 		if phase != spec.MoveStopping && phase != spec.MoveFinishing && phase != spec.MoveRemoving {
-			vs.env.event("volume", "move", name, name, "phase", phase, "from", vs.env.nodeName(m.From), "to", vs.env.nodeName(m.To),
+			vs.env.event("volume", moveAction(m), name, name, "phase", phase, "from", vs.env.nodeName(m.From), "to", vs.env.nodeName(m.To),
 				"message", message)
 		}
 	}
 	switch {
+	case m.Failover: // either copy may be the last one
 	case phase == spec.MoveRemoving:
 		m.Leftover = m.From
 	case phase == spec.MoveFailed && (was == spec.MoveFinishing || was == spec.MoveStarting) && vs.env.nodeWithID(m.To) != nil:
@@ -419,4 +443,7 @@ func (vs *volumes) abandonMoves(now int64) {
 		m.Leftover = ""
 	}
 	vs.restored = vs.env.Index()
+	if vs.env.Level() >= levels.V1_2 {
+		vs.recovered = now
+	}
 }

@@ -142,7 +142,7 @@ func (p *planner) moveOff(r replica, volume string, from *node) (m *spec.VolumeM
 			}
 			return why == ""
 		}
-		if i, _ := p.pick(sv); i >= 0 {
+		if i := p.pickStandbyFirst(sv, m); i >= 0 {
 			if m.To = p.nodes[i].ID; again {
 				last := failed[len(failed)-1]
 				stuck = fmt.Sprintf("the move to %s failed: %s", p.s.nodeName(last.To), last.Message)
@@ -305,7 +305,7 @@ func (p *planner) nextPhase(m *spec.VolumeMove) (phase, message string) {
 		return p.afterStart(m)
 	}
 	for _, id := range []string{m.From, m.To} {
-		if n := p.s.nodes[id]; n == nil || n.Status != spec.NodeReady {
+		if n := p.s.nodes[id]; !isReady(n) && !outlasts(m, id, n) {
 			return spec.MoveFailed, p.s.nodeName(id) + " " + unavailable(n)
 		}
 	}
@@ -316,6 +316,9 @@ func (p *planner) nextPhase(m *spec.VolumeMove) (phase, message string) {
 		return "", ""
 	}
 	holders := p.s.volumes.holders(m.From, m.Volumes...)
+	if m.Failover {
+		return p.afterFailoverStop(holders), ""
+	}
 	if !slices.ContainsFunc(holders, func(t *task) bool { return t.Service != "" || t.Live() }) {
 		return spec.MoveFinishing, ""
 	}
@@ -337,7 +340,7 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 		})
 	}
 	if len(writers) == 0 && to != nil && to.Status == spec.NodeReady {
-		if from == nil {
+		if from == nil || m.Failover {
 			return spec.MoveDone, ""
 		}
 		return spec.MoveRemoving, ""
@@ -345,6 +348,7 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 	// The source's copy is still the same as the target's while no task can have opened that one.
 	held := len(p.s.volumes.holders(m.To, m.Volumes...)) > 0
 	undoable := !m.Opened && !held && from != nil && from.Status == spec.NodeReady
+	undoable = undoable && !m.Failover
 	why, final := "", false
 	for _, r := range writers {
 		if t, tries := r.failuresOn(m); t != nil {
@@ -365,6 +369,8 @@ func (p *planner) afterStart(m *spec.VolumeMove) (phase, message string) {
 	switch {
 	case why != "" && undoable:
 		return spec.MoveFailed, why
+	case final && m.Failover:
+		return spec.MoveDone, why
 	case final:
 		return spec.MoveDone, "its old copy was kept, because " + why
 	}

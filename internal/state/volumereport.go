@@ -83,6 +83,9 @@ func (vs *volumes) isNews(node string, index uint64, f FoundVolume, held map[str
 	if f.Lost {
 		return c != nil && c.Version <= index && c.hasData() && !c.Lost
 	}
+	if f.Imported && vs.standbyOf(f.Name, node) != nil {
+		return true
+	}
 	if f.Imported && (len(vs.missed(f.Name, node)) > 0 || vs.mayTakeOver(f.Name, node)) ||
 		held[f.Name] && vs.outdatesBackup(f.Name, node, index) {
 		return true
@@ -117,6 +120,7 @@ func (vs *volumes) report(c *ReportVolumes) Result {
 	held := vs.heldOn(n.ID)
 	for _, name := range c.Gone {
 		if vs.isGone(n.ID, c.Index, name, held) {
+			vs.dropStandbysWith(vs.byName[name], n.ID)
 			vs.drop(vs.byName[name], n.ID)
 			vs.replanReaders(name)
 		}

@@ -33,6 +33,8 @@ func (vs *volumes) replaceMissed(vol *volume, c *volumeCopy) {
 		vol.rehome(old.Node, c.Node, func(string) bool { return true })
 		c.Used, c.Extra, c.LeftBy, c.Second, c.Imported = vs.env.Index(), 0, "", false, 0
 		vs.drop(vol, old.Node)
+		vs.redirectStandbys(vol.name, old.Node, c.Node, vs.env.Index())
+		vs.renewStandbys(vol.name, c.Node)
 		vs.touch(old.Node)
 	}
 }
@@ -46,6 +48,7 @@ func (vs *volumes) mayTakeOver(name, node string) bool {
 
 // noteImport records an import, and asks the nodes of the other copies whether replicas run there.
 func (vs *volumes) noteImport(vol *volume, c *volumeCopy) {
+	vs.renewStandbys(vol.name, c.Node)
 	if vs.replaceMissed(vol, c); !vs.mayTakeOver(vol.name, c.Node) {
 		return
 	}

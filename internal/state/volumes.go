@@ -40,6 +40,7 @@ type volumesEnv interface {
 // moveJudge answers the questions about a move that depend on where tasks fit.
 type moveJudge interface {
 	moveObstacle(m *spec.VolumeMove) string
+	failoverObstacle(m *spec.VolumeMove) string
 	moveWait(m *spec.VolumeMove) Wait
 	nextPhase(m *spec.VolumeMove) (phase, message string)
 }

@@ -250,7 +250,7 @@ func (vs *volumes) dropOrphans() {
 
 func (vs *volumes) dropOrphansOf(vol *volume) {
 	for node, c := range vol.copies {
-		if c.Removed != "" && len(vs.writers(vol, node)) == 0 {
+		if c.Removed != "" && len(vs.writers(vol, node)) == 0 && vs.standbyOf(vol.name, node) == nil {
 			vs.drop(vol, node)
 		}
 	}

@@ -12,6 +12,19 @@ import (
 
 // dataOutOfReach says why a replica can't run where its data is, and what its user can do.
 func (p *planner) dataOutOfReach(sv *servicePlan, bound []data) (why, hint string) {
+	why, hint = p.waysToData(sv, bound)
+	for _, d := range bound {
+		c := d.copies[0]
+		gone := c.Lost || !isReady(p.s.nodes[c.Node])
+		if sb := p.s.volumes.standbyOf(d.volume, c.Node); gone && sb != nil && sb.Ready {
+			return why, fmt.Sprintf("start on its standby on %s with %s, or %s", p.s.nodeName(sb.To), advice.Failover.For(d.volume), hint)
+		}
+	}
+	return why, hint
+}
+
+// waysToData is dataOutOfReach without a standby.
+func (p *planner) waysToData(sv *servicePlan, bound []data) (why, hint string) {
 	vs := &p.s.volumes
 	for _, o := range bound {
 		if why, hint = vs.lostText(o.volume, o.copies[0]); why != "" {

@@ -22,6 +22,7 @@ import (
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/storage"
 	"github.com/shoalnet/shoal/internal/kernel/fstab"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/identity"
@@ -106,6 +107,7 @@ type Server struct {
 	local    http.Handler
 	forUsers http.Handler
 	sessions sessions
+	sizes    storage.Sizes
 	lending  chan struct{} // holds one for each part of an image that is being sent to a node
 }
 

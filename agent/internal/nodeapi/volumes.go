@@ -16,6 +16,7 @@ import (
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/backup"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/moment"
 	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
@@ -92,8 +93,15 @@ func (a *Server) VolumeList(ctx context.Context, req *shoalv1.VolumeListRequest)
 		used = nil // the list is worth having while containerd does not answer
 	}
 	resp.Warnings = warnings
+	var sizes map[string]int64
+	if req.GetSizes() {
+		sizes = a.sizes.Of(ctx, a.ctx, vs)
+	}
 	for _, v := range vs {
 		w := wireVolume(v, used[v.Name])
+		if size, ok := sizes[v.Path]; ok {
+			w.Size = &size
+		}
 		_, w.Needed = slices.BinarySearch(needed, v.Name)
 		resp.Volumes = append(resp.Volumes, w)
 	}
@@ -146,19 +154,13 @@ func (a *Server) VolumeExport(ctx context.Context, req *shoalv1.VolumeExportRequ
 	if err != nil {
 		return err
 	}
-	export := backup.Export{
-		Store: s, Volume: req.GetName(), NoPause: req.GetNoPause(), TempDir: req.GetTempDir(),
-		Note: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Note: text}) },
-		Warn: func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Warning: text}) },
-		Log:  a.cfg.Log,
+	export, err := a.export(ctx, s, req.GetName())
+	if err != nil {
+		return err
 	}
-	export.Others = func(ctx context.Context) ([]string, error) { return a.otherWriters(ctx, export.Volume) }
-	if a.cfg.Tasks != nil {
-		if err := a.adopted(ctx); err != nil {
-			return err
-		}
-		export.Tasks, export.Freeze = a.backupTasks, a.cfg.Tasks.Freeze
-	}
+	export.NoPause, export.TempDir = req.GetNoPause(), req.GetTempDir()
+	export.Note = func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Note: text}) }
+	export.Warn = func(text string) error { return stream.Send(&shoalv1.VolumeExportResponse{Warning: text}) }
 	if err := stream.Send(&shoalv1.VolumeExportResponse{CanPause: true, HasTempDir: true}); err != nil {
 		return err
 	}
@@ -170,11 +172,32 @@ func (a *Server) VolumeExport(ctx context.Context, req *shoalv1.VolumeExportRequ
 	return out.Flush()
 }
 
-// backupTasks returns the node's tasks. Their programs' states are the runtime's, which knows of a start first.
-func (a *Server) backupTasks(ctx context.Context) (out []backup.Task) {
+// export returns an export of a volume, without the functions that tell the user.
+func (a *Server) export(ctx context.Context, s *volume.Store, name string) (*backup.Export, error) {
+	export := &backup.Export{Node: moment.Node{Store: s}, Volume: name, Log: a.cfg.Log}
+	export.Others = func(ctx context.Context) ([]string, error) { return a.otherWriters(ctx, name) }
+	if a.cfg.Tasks == nil {
+		return export, nil
+	}
+	export.Tasks, export.Freeze = a.Programs, a.cfg.Tasks.Freeze
+	return export, a.adopted(ctx)
+}
+
+// StandbyRead sends the changes of a replica's volumes to the node of their standby.
+func (a *Server) StandbyRead(ctx context.Context, stream rpc.BidiStream[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse]) error {
+	if a.cfg.Tasks != nil {
+		if err := a.adopted(ctx); err != nil {
+			return err
+		}
+	}
+	return a.cfg.Mover.ServeStandby(ctx, stream)
+}
+
+// Programs returns the node's tasks with mounts. Their programs' states are the runtime's, which knows of a start first.
+func (a *Server) Programs(ctx context.Context) (out []moment.Task) {
 	for id := range a.cfg.Tasks.Statuses() {
-		if local, ok := a.cfg.Tasks.Local(id); ok {
-			t := backup.Task{Task: local.Task}
+		if local, ok := a.cfg.Tasks.Local(id); ok && len(local.Task.Spec.Mounts) > 0 {
+			t := moment.Task{Task: local.Task}
 			if st, err := a.cfg.Runtime.Status(ctx, id); err == nil {
 				t.Running, t.PID = st.State == runtime.Running, st.PID
 			}
@@ -207,19 +230,26 @@ func (a *Server) VolumeImport(ctx context.Context, stream rpc.ClientStream[shoal
 		}
 		return nil, io.EOF
 	}}
-	if err := a.awaitStopped(ctx, name, true); err != nil {
+	if err := a.replaceVolume(ctx, s, name, in); err != nil {
 		return nil, err
+	}
+	return &shoalv1.VolumeImportResponse{}, nil
+}
+
+func (a *Server) replaceVolume(ctx context.Context, s *volume.Store, name string, archive io.Reader) error {
+	if err := a.awaitStopped(ctx, name, true); err != nil {
+		return err
 	}
 	defer a.cfg.Mover.Tell(ctx)
 	defer a.idleVolume(ctx, s, name)
-	if err := s.Replace(ctx, name, in, a.importBlockers(s, name)); err != nil {
-		return nil, imageError(prose.Sendable(fmt.Errorf("import volume %s: %w", name, err)))
+	if err := s.Replace(ctx, name, archive, a.importBlockers(s, name)); err != nil {
+		return imageError(prose.Sendable(fmt.Errorf("import volume %s: %w", name, err)))
 	}
 	a.cfg.Mover.Imported(name)
 	if _, err := s.Unguard(name); err != nil { // the archive may be empty; the managers guard the volume again
-		return nil, imageError(err)
+		return imageError(err)
 	}
-	return &shoalv1.VolumeImportResponse{}, nil
+	return nil
 }
 
 // idleVolume unmounts a volume with options again that no task has.

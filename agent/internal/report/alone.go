@@ -25,7 +25,8 @@ func (r *Reporter) Alone(t spec.Task, end spec.TaskStatus) (delay time.Duration,
 	sp := s.Spec
 	allowed := sp.RestartMax == 0 || t.Attempt < sp.RestartMax
 	if end.Cause.Code == cause.NodeRestarted {
-		allowed = !sp.Job() // a boot is no attempt, and another node may have completed a job meanwhile
+		// A boot is no attempt. Meanwhile another node may have completed a job, or taken over from a standby.
+		allowed = !sp.Job() && !sp.HasStandby()
 	}
 	if ok = sp.Restarts(end.State) && allowed; ok && r.withdraw != nil {
 		r.withdraw() // a report that waits for a leader would have the replica replaced

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325, 0}
 }
 
 type Network struct {
@@ -2343,6 +2343,7 @@ type ServiceSpec struct {
 	ScheduleMissed     string                 `protobuf:"bytes,173,opt,name=schedule_missed,json=scheduleMissed,proto3" json:"schedule_missed,omitempty"`             // run (empty) or skip: what follows a missed time
 	SchedulePaused     bool                   `protobuf:"varint,174,opt,name=schedule_paused,json=schedulePaused,proto3" json:"schedule_paused,omitempty"`            // its times get no runs
 	SharesFiles        bool                   `protobuf:"varint,200,opt,name=shares_files,json=sharesFiles,proto3" json:"shares_files,omitempty"`                     // --single-writer=false: several of its tasks may write to the same files
+	Volumes            []*VolumeSettings      `protobuf:"bytes,201,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2657,6 +2658,151 @@ func (x *ServiceSpec) GetSharesFiles() bool {
 	return false
 }
 
+func (x *ServiceSpec) GetVolumes() []*VolumeSettings {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+// VolumeSettings says how a service's volume survives the loss of its node (spec.VolumeSettings).
+type VolumeSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                             // the source of a mount that the service writes to
+	StandbyMs     int64                  `protobuf:"varint,2,opt,name=standby_ms,json=standbyMs,proto3" json:"standby_ms,omitempty"` // how old the copy on another node may get; 0: there is none
+	AutoFailover  bool                   `protobuf:"varint,3,opt,name=auto_failover,json=autoFailover,proto3" json:"auto_failover,omitempty"`
+	Backup        *Backup                `protobuf:"bytes,4,opt,name=backup,proto3" json:"backup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeSettings) Reset() {
+	*x = VolumeSettings{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeSettings) ProtoMessage() {}
+
+func (x *VolumeSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeSettings.ProtoReflect.Descriptor instead.
+func (*VolumeSettings) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *VolumeSettings) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeSettings) GetStandbyMs() int64 {
+	if x != nil {
+		return x.StandbyMs
+	}
+	return 0
+}
+
+func (x *VolumeSettings) GetAutoFailover() bool {
+	if x != nil {
+		return x.AutoFailover
+	}
+	return false
+}
+
+func (x *VolumeSettings) GetBackup() *Backup {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+// Backup says when and where restic saves a volume, or the managers' state.
+type Backup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      string                 `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"` // as in a crontab; empty: at 03:30 UTC
+	Repository    string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"`
+	Secret        string                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"` // name of the one with the repository's password
+	Keep          string                 `protobuf:"bytes,4,opt,name=keep,proto3" json:"keep,omitempty"`     // like 7, or daily=7,weekly=4; empty: the default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backup) Reset() {
+	*x = Backup{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backup) ProtoMessage() {}
+
+func (x *Backup) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backup.ProtoReflect.Descriptor instead.
+func (*Backup) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Backup) GetSchedule() string {
+	if x != nil {
+		return x.Schedule
+	}
+	return ""
+}
+
+func (x *Backup) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *Backup) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *Backup) GetKeep() string {
+	if x != nil {
+		return x.Keep
+	}
+	return ""
+}
+
 // Runs is what the managers keep of a job with a schedule (spec.Runs).
 type Runs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2670,7 +2816,7 @@ type Runs struct {
 
 func (x *Runs) Reset() {
 	*x = Runs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2828,7 @@ func (x *Runs) String() string {
 func (*Runs) ProtoMessage() {}
 
 func (x *Runs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[21]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2841,7 @@ func (x *Runs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runs.ProtoReflect.Descriptor instead.
 func (*Runs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Runs) GetPassedMs() int64 {
@@ -2741,7 +2887,7 @@ type Outside struct {
 
 func (x *Outside) Reset() {
 	*x = Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2753,7 +2899,7 @@ func (x *Outside) String() string {
 func (*Outside) ProtoMessage() {}
 
 func (x *Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[22]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2766,7 +2912,7 @@ func (x *Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outside.ProtoReflect.Descriptor instead.
 func (*Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Outside) GetServers() []*Outside_Server {
@@ -2824,7 +2970,7 @@ type SlotAddrs struct {
 
 func (x *SlotAddrs) Reset() {
 	*x = SlotAddrs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +2982,7 @@ func (x *SlotAddrs) String() string {
 func (*SlotAddrs) ProtoMessage() {}
 
 func (x *SlotAddrs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[23]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +2995,7 @@ func (x *SlotAddrs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotAddrs.ProtoReflect.Descriptor instead.
 func (*SlotAddrs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SlotAddrs) GetSlot() int32 {
@@ -2898,7 +3044,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +3056,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[24]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +3069,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Route) GetHost() string {
@@ -3003,7 +3149,7 @@ type ClosedPath struct {
 
 func (x *ClosedPath) Reset() {
 	*x = ClosedPath{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3161,7 @@ func (x *ClosedPath) String() string {
 func (*ClosedPath) ProtoMessage() {}
 
 func (x *ClosedPath) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[25]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3174,7 @@ func (x *ClosedPath) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosedPath.ProtoReflect.Descriptor instead.
 func (*ClosedPath) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{25}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ClosedPath) GetHost() string {
@@ -3080,7 +3226,7 @@ type Proxy struct {
 
 func (x *Proxy) Reset() {
 	*x = Proxy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3238,7 @@ func (x *Proxy) String() string {
 func (*Proxy) ProtoMessage() {}
 
 func (x *Proxy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[26]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,7 +3251,7 @@ func (x *Proxy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Proxy.ProtoReflect.Descriptor instead.
 func (*Proxy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{26}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Proxy) GetConstraints() []string {
@@ -3164,7 +3310,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3322,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[27]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3335,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{27}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Issuer) GetDirectory() string {
@@ -3289,7 +3435,7 @@ type RouteInfo struct {
 
 func (x *RouteInfo) Reset() {
 	*x = RouteInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3447,7 @@ func (x *RouteInfo) String() string {
 func (*RouteInfo) ProtoMessage() {}
 
 func (x *RouteInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[28]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3460,7 @@ func (x *RouteInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteInfo.ProtoReflect.Descriptor instead.
 func (*RouteInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{28}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RouteInfo) GetRoute() *Route {
@@ -3367,7 +3513,7 @@ type CertificateInfo struct {
 
 func (x *CertificateInfo) Reset() {
 	*x = CertificateInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3525,7 @@ func (x *CertificateInfo) String() string {
 func (*CertificateInfo) ProtoMessage() {}
 
 func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[29]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3538,7 @@ func (x *CertificateInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateInfo.ProtoReflect.Descriptor instead.
 func (*CertificateInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{29}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CertificateInfo) GetState() string {
@@ -3497,7 +3643,7 @@ type ListRoutesRequest struct {
 
 func (x *ListRoutesRequest) Reset() {
 	*x = ListRoutesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3655,7 @@ func (x *ListRoutesRequest) String() string {
 func (*ListRoutesRequest) ProtoMessage() {}
 
 func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[30]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3668,7 @@ func (x *ListRoutesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesRequest.ProtoReflect.Descriptor instead.
 func (*ListRoutesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{30}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListRoutesRequest) GetHost() string {
@@ -3558,7 +3704,7 @@ type ListRoutesResponse struct {
 
 func (x *ListRoutesResponse) Reset() {
 	*x = ListRoutesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3716,7 @@ func (x *ListRoutesResponse) String() string {
 func (*ListRoutesResponse) ProtoMessage() {}
 
 func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[31]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3729,7 @@ func (x *ListRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRoutesResponse.ProtoReflect.Descriptor instead.
 func (*ListRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{31}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListRoutesResponse) GetRoutes() []*RouteInfo {
@@ -3623,7 +3769,7 @@ type RenewRouteRequest struct {
 
 func (x *RenewRouteRequest) Reset() {
 	*x = RenewRouteRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3781,7 @@ func (x *RenewRouteRequest) String() string {
 func (*RenewRouteRequest) ProtoMessage() {}
 
 func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[32]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3794,7 @@ func (x *RenewRouteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRouteRequest.ProtoReflect.Descriptor instead.
 func (*RenewRouteRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{32}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RenewRouteRequest) GetHost() string {
@@ -3666,7 +3812,7 @@ type RenewRouteResponse struct {
 
 func (x *RenewRouteResponse) Reset() {
 	*x = RenewRouteResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +3824,7 @@ func (x *RenewRouteResponse) String() string {
 func (*RenewRouteResponse) ProtoMessage() {}
 
 func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[33]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +3837,7 @@ func (x *RenewRouteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRouteResponse.ProtoReflect.Descriptor instead.
 func (*RenewRouteResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{33}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
 }
 
 type ShowProxyRequest struct {
@@ -3702,7 +3848,7 @@ type ShowProxyRequest struct {
 
 func (x *ShowProxyRequest) Reset() {
 	*x = ShowProxyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3860,7 @@ func (x *ShowProxyRequest) String() string {
 func (*ShowProxyRequest) ProtoMessage() {}
 
 func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[34]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3873,7 @@ func (x *ShowProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowProxyRequest.ProtoReflect.Descriptor instead.
 func (*ShowProxyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{34}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
 }
 
 type ShowProxyResponse struct {
@@ -3743,7 +3889,7 @@ type ShowProxyResponse struct {
 
 func (x *ShowProxyResponse) Reset() {
 	*x = ShowProxyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3755,7 +3901,7 @@ func (x *ShowProxyResponse) String() string {
 func (*ShowProxyResponse) ProtoMessage() {}
 
 func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[35]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3768,7 +3914,7 @@ func (x *ShowProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowProxyResponse.ProtoReflect.Descriptor instead.
 func (*ShowProxyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{35}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ShowProxyResponse) GetProxy() *Proxy {
@@ -3817,7 +3963,7 @@ type UpdateProxyRequest struct {
 
 func (x *UpdateProxyRequest) Reset() {
 	*x = UpdateProxyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3975,7 @@ func (x *UpdateProxyRequest) String() string {
 func (*UpdateProxyRequest) ProtoMessage() {}
 
 func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[36]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3988,7 @@ func (x *UpdateProxyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateProxyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateProxyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{36}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateProxyRequest) GetProxy() *Proxy {
@@ -3874,7 +4020,7 @@ type UpdateProxyResponse struct {
 
 func (x *UpdateProxyResponse) Reset() {
 	*x = UpdateProxyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3886,7 +4032,7 @@ func (x *UpdateProxyResponse) String() string {
 func (*UpdateProxyResponse) ProtoMessage() {}
 
 func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[37]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3899,7 +4045,7 @@ func (x *UpdateProxyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateProxyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateProxyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{37}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
 }
 
 type ShowRouteCARequest struct {
@@ -3910,7 +4056,7 @@ type ShowRouteCARequest struct {
 
 func (x *ShowRouteCARequest) Reset() {
 	*x = ShowRouteCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +4068,7 @@ func (x *ShowRouteCARequest) String() string {
 func (*ShowRouteCARequest) ProtoMessage() {}
 
 func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[38]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +4081,7 @@ func (x *ShowRouteCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRouteCARequest.ProtoReflect.Descriptor instead.
 func (*ShowRouteCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{38}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
 }
 
 type ShowRouteCAResponse struct {
@@ -3947,7 +4093,7 @@ type ShowRouteCAResponse struct {
 
 func (x *ShowRouteCAResponse) Reset() {
 	*x = ShowRouteCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3959,7 +4105,7 @@ func (x *ShowRouteCAResponse) String() string {
 func (*ShowRouteCAResponse) ProtoMessage() {}
 
 func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[39]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3972,7 +4118,7 @@ func (x *ShowRouteCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowRouteCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowRouteCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{39}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ShowRouteCAResponse) GetCertificate() string {
@@ -3994,7 +4140,7 @@ type ProxyCertificatesRequest struct {
 
 func (x *ProxyCertificatesRequest) Reset() {
 	*x = ProxyCertificatesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4006,7 +4152,7 @@ func (x *ProxyCertificatesRequest) String() string {
 func (*ProxyCertificatesRequest) ProtoMessage() {}
 
 func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[40]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4019,7 +4165,7 @@ func (x *ProxyCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{40}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ProxyCertificatesRequest) GetNode() string {
@@ -4054,7 +4200,7 @@ type ProxyCertificatesResponse struct {
 
 func (x *ProxyCertificatesResponse) Reset() {
 	*x = ProxyCertificatesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4066,7 +4212,7 @@ func (x *ProxyCertificatesResponse) String() string {
 func (*ProxyCertificatesResponse) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[41]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4079,7 +4225,7 @@ func (x *ProxyCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProxyCertificatesResponse) GetIndex() uint64 {
@@ -4112,7 +4258,7 @@ type ProxyChallengesRequest struct {
 
 func (x *ProxyChallengesRequest) Reset() {
 	*x = ProxyChallengesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4124,7 +4270,7 @@ func (x *ProxyChallengesRequest) String() string {
 func (*ProxyChallengesRequest) ProtoMessage() {}
 
 func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[42]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4137,7 +4283,7 @@ func (x *ProxyChallengesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyChallengesRequest.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{42}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ProxyChallengesRequest) GetNode() string {
@@ -4156,7 +4302,7 @@ type ProxyChallengesResponse struct {
 
 func (x *ProxyChallengesResponse) Reset() {
 	*x = ProxyChallengesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4314,7 @@ func (x *ProxyChallengesResponse) String() string {
 func (*ProxyChallengesResponse) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[43]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4327,7 @@ func (x *ProxyChallengesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyChallengesResponse.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ProxyChallengesResponse) GetChallenges() []*ProxyChallengesResponse_Challenge {
@@ -4204,7 +4350,7 @@ type Balance struct {
 
 func (x *Balance) Reset() {
 	*x = Balance{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4362,7 @@ func (x *Balance) String() string {
 func (*Balance) ProtoMessage() {}
 
 func (x *Balance) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[44]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4375,7 @@ func (x *Balance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Balance.ProtoReflect.Descriptor instead.
 func (*Balance) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{44}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Balance) GetMode() string {
@@ -4276,7 +4422,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4288,7 +4434,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[45]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4301,7 +4447,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UpdateConfig) GetParallelism() int32 {
@@ -4379,7 +4525,7 @@ type Canary struct {
 
 func (x *Canary) Reset() {
 	*x = Canary{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4391,7 +4537,7 @@ func (x *Canary) String() string {
 func (*Canary) ProtoMessage() {}
 
 func (x *Canary) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[46]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4404,7 +4550,7 @@ func (x *Canary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Canary.ProtoReflect.Descriptor instead.
 func (*Canary) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{46}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Canary) GetState() string {
@@ -4542,7 +4688,7 @@ type CanaryCounts struct {
 
 func (x *CanaryCounts) Reset() {
 	*x = CanaryCounts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4700,7 @@ func (x *CanaryCounts) String() string {
 func (*CanaryCounts) ProtoMessage() {}
 
 func (x *CanaryCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[47]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4713,7 @@ func (x *CanaryCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryCounts.ProtoReflect.Descriptor instead.
 func (*CanaryCounts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{47}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CanaryCounts) GetRequests() uint64 {
@@ -4639,7 +4785,7 @@ type CanaryRequest struct {
 
 func (x *CanaryRequest) Reset() {
 	*x = CanaryRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4651,7 +4797,7 @@ func (x *CanaryRequest) String() string {
 func (*CanaryRequest) ProtoMessage() {}
 
 func (x *CanaryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[48]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4664,7 +4810,7 @@ func (x *CanaryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryRequest.ProtoReflect.Descriptor instead.
 func (*CanaryRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{48}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CanaryRequest) GetPercent() int32 {
@@ -4709,7 +4855,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +4867,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[49]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +4880,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{49}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UpdateStatus) GetState() string {
@@ -4789,7 +4935,7 @@ type VIPs struct {
 
 func (x *VIPs) Reset() {
 	*x = VIPs{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4947,7 @@ func (x *VIPs) String() string {
 func (*VIPs) ProtoMessage() {}
 
 func (x *VIPs) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[50]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4960,7 @@ func (x *VIPs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VIPs.ProtoReflect.Descriptor instead.
 func (*VIPs) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{50}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *VIPs) GetNetwork() string {
@@ -4874,7 +5020,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4886,7 +5032,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[51]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4899,7 +5045,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{51}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Service) GetId() string {
@@ -5152,7 +5298,7 @@ type NameScope struct {
 
 func (x *NameScope) Reset() {
 	*x = NameScope{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5310,7 @@ func (x *NameScope) String() string {
 func (*NameScope) ProtoMessage() {}
 
 func (x *NameScope) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[52]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5323,7 @@ func (x *NameScope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameScope.ProtoReflect.Descriptor instead.
 func (*NameScope) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NameScope) GetStack() string {
@@ -5213,7 +5359,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5371,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[53]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5384,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{53}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Cause) GetCode() string {
@@ -5272,7 +5418,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5430,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[54]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5443,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Finding) GetKind() string {
@@ -5369,7 +5515,7 @@ type NodeFault struct {
 
 func (x *NodeFault) Reset() {
 	*x = NodeFault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5381,7 +5527,7 @@ func (x *NodeFault) String() string {
 func (*NodeFault) ProtoMessage() {}
 
 func (x *NodeFault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[55]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5394,7 +5540,7 @@ func (x *NodeFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFault.ProtoReflect.Descriptor instead.
 func (*NodeFault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{55}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeFault) GetNode() string {
@@ -5437,7 +5583,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5449,7 +5595,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[56]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5462,7 +5608,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{56}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Attachment) GetNetwork() string {
@@ -5563,7 +5709,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5575,7 +5721,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[57]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5588,7 +5734,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{57}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TaskStatus) GetState() string {
@@ -5693,7 +5839,7 @@ type Stopping struct {
 
 func (x *Stopping) Reset() {
 	*x = Stopping{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +5851,7 @@ func (x *Stopping) String() string {
 func (*Stopping) ProtoMessage() {}
 
 func (x *Stopping) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[58]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +5864,7 @@ func (x *Stopping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stopping.ProtoReflect.Descriptor instead.
 func (*Stopping) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{58}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Stopping) GetSignal() string {
@@ -5747,7 +5893,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +5905,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[59]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5772,7 +5918,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{59}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Storage) GetPath() string {
@@ -5805,7 +5951,7 @@ type TaskStorage struct {
 
 func (x *TaskStorage) Reset() {
 	*x = TaskStorage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5817,7 +5963,7 @@ func (x *TaskStorage) String() string {
 func (*TaskStorage) ProtoMessage() {}
 
 func (x *TaskStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[60]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5830,7 +5976,7 @@ func (x *TaskStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStorage.ProtoReflect.Descriptor instead.
 func (*TaskStorage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{60}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *TaskStorage) GetMounts() []*Storage {
@@ -5877,7 +6023,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5889,7 +6035,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[61]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5902,7 +6048,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{61}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Task) GetId() string {
@@ -6121,7 +6267,7 @@ type CutOff struct {
 
 func (x *CutOff) Reset() {
 	*x = CutOff{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6133,7 +6279,7 @@ func (x *CutOff) String() string {
 func (*CutOff) ProtoMessage() {}
 
 func (x *CutOff) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[62]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6146,7 +6292,7 @@ func (x *CutOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CutOff.ProtoReflect.Descriptor instead.
 func (*CutOff) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{62}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CutOff) GetSinceMs() int64 {
@@ -6226,7 +6372,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6238,7 +6384,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[63]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6251,7 +6397,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{63}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -6558,7 +6704,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6570,7 +6716,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[64]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6583,7 +6729,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{64}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Cluster) GetId() string {
@@ -6657,7 +6803,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6815,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[65]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6828,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{65}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ClusterSettings) GetTaskHistory() int64 {
@@ -6735,7 +6881,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6747,7 +6893,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[66]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6760,7 +6906,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{66}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
 }
 
 type ShowClusterResponse struct {
@@ -6781,7 +6927,7 @@ type ShowClusterResponse struct {
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6793,7 +6939,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[67]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6806,7 +6952,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{67}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ShowClusterResponse) GetCluster() *Cluster {
@@ -6888,7 +7034,7 @@ type SetAutolockRequest struct {
 
 func (x *SetAutolockRequest) Reset() {
 	*x = SetAutolockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6900,7 +7046,7 @@ func (x *SetAutolockRequest) String() string {
 func (*SetAutolockRequest) ProtoMessage() {}
 
 func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[68]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6913,7 +7059,7 @@ func (x *SetAutolockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockRequest.ProtoReflect.Descriptor instead.
 func (*SetAutolockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{68}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SetAutolockRequest) GetOn() bool {
@@ -6932,7 +7078,7 @@ type SetAutolockResponse struct {
 
 func (x *SetAutolockResponse) Reset() {
 	*x = SetAutolockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6944,7 +7090,7 @@ func (x *SetAutolockResponse) String() string {
 func (*SetAutolockResponse) ProtoMessage() {}
 
 func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[69]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6957,7 +7103,7 @@ func (x *SetAutolockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutolockResponse.ProtoReflect.Descriptor instead.
 func (*SetAutolockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{69}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetAutolockResponse) GetKey() string {
@@ -6980,7 +7126,7 @@ type UpdateClusterRequest struct {
 
 func (x *UpdateClusterRequest) Reset() {
 	*x = UpdateClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +7138,7 @@ func (x *UpdateClusterRequest) String() string {
 func (*UpdateClusterRequest) ProtoMessage() {}
 
 func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[70]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7005,7 +7151,7 @@ func (x *UpdateClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpdateClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{70}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *UpdateClusterRequest) GetSettings() *ClusterSettings {
@@ -7051,7 +7197,7 @@ type UpdateClusterResponse struct {
 
 func (x *UpdateClusterResponse) Reset() {
 	*x = UpdateClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7063,7 +7209,7 @@ func (x *UpdateClusterResponse) String() string {
 func (*UpdateClusterResponse) ProtoMessage() {}
 
 func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[71]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7076,7 +7222,7 @@ func (x *UpdateClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpdateClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{71}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
 }
 
 // ChangeOwnTaskRequest names a task of the caller's node by its whole ID.
@@ -7099,7 +7245,7 @@ type ChangeOwnTaskRequest struct {
 
 func (x *ChangeOwnTaskRequest) Reset() {
 	*x = ChangeOwnTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7111,7 +7257,7 @@ func (x *ChangeOwnTaskRequest) String() string {
 func (*ChangeOwnTaskRequest) ProtoMessage() {}
 
 func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[72]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7124,7 +7270,7 @@ func (x *ChangeOwnTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{72}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeOwnTaskRequest) GetNode() string {
@@ -7259,7 +7405,7 @@ type ChangeOwnTaskResponse struct {
 
 func (x *ChangeOwnTaskResponse) Reset() {
 	*x = ChangeOwnTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7271,7 +7417,7 @@ func (x *ChangeOwnTaskResponse) String() string {
 func (*ChangeOwnTaskResponse) ProtoMessage() {}
 
 func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[73]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7284,7 +7430,7 @@ func (x *ChangeOwnTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnTaskResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{73}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ChangeOwnTaskResponse) GetTask() *Task {
@@ -7308,7 +7454,7 @@ type ChangeOwnNetworkRequest struct {
 
 func (x *ChangeOwnNetworkRequest) Reset() {
 	*x = ChangeOwnNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7320,7 +7466,7 @@ func (x *ChangeOwnNetworkRequest) String() string {
 func (*ChangeOwnNetworkRequest) ProtoMessage() {}
 
 func (x *ChangeOwnNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[74]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7333,7 +7479,7 @@ func (x *ChangeOwnNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ChangeOwnNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{74}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ChangeOwnNetworkRequest) GetNode() string {
@@ -7393,7 +7539,7 @@ type ChangeOwnNetworkResponse struct {
 
 func (x *ChangeOwnNetworkResponse) Reset() {
 	*x = ChangeOwnNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7405,7 +7551,7 @@ func (x *ChangeOwnNetworkResponse) String() string {
 func (*ChangeOwnNetworkResponse) ProtoMessage() {}
 
 func (x *ChangeOwnNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[75]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7418,7 +7564,7 @@ func (x *ChangeOwnNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeOwnNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ChangeOwnNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{75}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ChangeOwnNetworkResponse) GetNetwork() *Network {
@@ -7438,7 +7584,7 @@ type ListOwnNetworksRequest struct {
 
 func (x *ListOwnNetworksRequest) Reset() {
 	*x = ListOwnNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7450,7 +7596,7 @@ func (x *ListOwnNetworksRequest) String() string {
 func (*ListOwnNetworksRequest) ProtoMessage() {}
 
 func (x *ListOwnNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[76]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7463,7 +7609,7 @@ func (x *ListOwnNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOwnNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListOwnNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{76}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListOwnNetworksRequest) GetNode() string {
@@ -7489,7 +7635,7 @@ type ListOwnNetworksResponse struct {
 
 func (x *ListOwnNetworksResponse) Reset() {
 	*x = ListOwnNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7501,7 +7647,7 @@ func (x *ListOwnNetworksResponse) String() string {
 func (*ListOwnNetworksResponse) ProtoMessage() {}
 
 func (x *ListOwnNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[77]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7514,7 +7660,7 @@ func (x *ListOwnNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOwnNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListOwnNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{77}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListOwnNetworksResponse) GetNetworks() []*Network {
@@ -7536,7 +7682,7 @@ type AskedNetwork struct {
 
 func (x *AskedNetwork) Reset() {
 	*x = AskedNetwork{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7548,7 +7694,7 @@ func (x *AskedNetwork) String() string {
 func (*AskedNetwork) ProtoMessage() {}
 
 func (x *AskedNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[78]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7561,7 +7707,7 @@ func (x *AskedNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskedNetwork.ProtoReflect.Descriptor instead.
 func (*AskedNetwork) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{78}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AskedNetwork) GetAttachable() bool {
@@ -7601,7 +7747,7 @@ type RemoteChange struct {
 
 func (x *RemoteChange) Reset() {
 	*x = RemoteChange{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7613,7 +7759,7 @@ func (x *RemoteChange) String() string {
 func (*RemoteChange) ProtoMessage() {}
 
 func (x *RemoteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[79]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7626,7 +7772,7 @@ func (x *RemoteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoteChange.ProtoReflect.Descriptor instead.
 func (*RemoteChange) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{79}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RemoteChange) GetTask() string {
@@ -7687,7 +7833,7 @@ type NoteRemoteChangeRequest struct {
 
 func (x *NoteRemoteChangeRequest) Reset() {
 	*x = NoteRemoteChangeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7699,7 +7845,7 @@ func (x *NoteRemoteChangeRequest) String() string {
 func (*NoteRemoteChangeRequest) ProtoMessage() {}
 
 func (x *NoteRemoteChangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[80]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7712,7 +7858,7 @@ func (x *NoteRemoteChangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRemoteChangeRequest.ProtoReflect.Descriptor instead.
 func (*NoteRemoteChangeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{80}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NoteRemoteChangeRequest) GetChange() *RemoteChange {
@@ -7730,7 +7876,7 @@ type NoteRemoteChangeResponse struct {
 
 func (x *NoteRemoteChangeResponse) Reset() {
 	*x = NoteRemoteChangeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7742,7 +7888,7 @@ func (x *NoteRemoteChangeResponse) String() string {
 func (*NoteRemoteChangeResponse) ProtoMessage() {}
 
 func (x *NoteRemoteChangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[81]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7755,7 +7901,7 @@ func (x *NoteRemoteChangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRemoteChangeResponse.ProtoReflect.Descriptor instead.
 func (*NoteRemoteChangeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{81}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
 }
 
 // User is somebody who works from another machine (spec.User).
@@ -7780,7 +7926,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7792,7 +7938,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[82]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7805,7 +7951,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{82}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *User) GetId() string {
@@ -7896,7 +8042,7 @@ type CredentialRequest struct {
 
 func (x *CredentialRequest) Reset() {
 	*x = CredentialRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7908,7 +8054,7 @@ func (x *CredentialRequest) String() string {
 func (*CredentialRequest) ProtoMessage() {}
 
 func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[83]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7921,7 +8067,7 @@ func (x *CredentialRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CredentialRequest.ProtoReflect.Descriptor instead.
 func (*CredentialRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{83}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CredentialRequest) GetCsr() []byte {
@@ -7952,7 +8098,7 @@ type UserKey struct {
 
 func (x *UserKey) Reset() {
 	*x = UserKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7964,7 +8110,7 @@ func (x *UserKey) String() string {
 func (*UserKey) ProtoMessage() {}
 
 func (x *UserKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[84]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7977,7 +8123,7 @@ func (x *UserKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserKey.ProtoReflect.Descriptor instead.
 func (*UserKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{84}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UserKey) GetId() string {
@@ -8026,7 +8172,7 @@ type CreateUserRequest struct {
 
 func (x *CreateUserRequest) Reset() {
 	*x = CreateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8038,7 +8184,7 @@ func (x *CreateUserRequest) String() string {
 func (*CreateUserRequest) ProtoMessage() {}
 
 func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[85]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8051,7 +8197,7 @@ func (x *CreateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserRequest.ProtoReflect.Descriptor instead.
 func (*CreateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{85}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CreateUserRequest) GetUser() *User {
@@ -8086,7 +8232,7 @@ type CreateUserResponse struct {
 
 func (x *CreateUserResponse) Reset() {
 	*x = CreateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8098,7 +8244,7 @@ func (x *CreateUserResponse) String() string {
 func (*CreateUserResponse) ProtoMessage() {}
 
 func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[86]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8111,7 +8257,7 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{86}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CreateUserResponse) GetUser() *User {
@@ -8152,7 +8298,7 @@ type UpdateUserRequest struct {
 
 func (x *UpdateUserRequest) Reset() {
 	*x = UpdateUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8164,7 +8310,7 @@ func (x *UpdateUserRequest) String() string {
 func (*UpdateUserRequest) ProtoMessage() {}
 
 func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[87]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8177,7 +8323,7 @@ func (x *UpdateUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserRequest.ProtoReflect.Descriptor instead.
 func (*UpdateUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{87}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *UpdateUserRequest) GetRef() string {
@@ -8254,7 +8400,7 @@ type UpdateUserResponse struct {
 
 func (x *UpdateUserResponse) Reset() {
 	*x = UpdateUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8266,7 +8412,7 @@ func (x *UpdateUserResponse) String() string {
 func (*UpdateUserResponse) ProtoMessage() {}
 
 func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[88]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8279,7 +8425,7 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{88}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *UpdateUserResponse) GetUser() *User {
@@ -8312,7 +8458,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8324,7 +8470,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[89]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8337,7 +8483,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{89}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListUsersRequest) GetRefs() []string {
@@ -8356,7 +8502,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8368,7 +8514,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[90]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8381,7 +8527,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{90}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -8400,7 +8546,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8412,7 +8558,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[91]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8425,7 +8571,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{91}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RemoveUserRequest) GetRef() string {
@@ -8443,7 +8589,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8455,7 +8601,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[92]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8468,7 +8614,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{92}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
 }
 
 type AcceptInvitationRequest struct {
@@ -8482,7 +8628,7 @@ type AcceptInvitationRequest struct {
 
 func (x *AcceptInvitationRequest) Reset() {
 	*x = AcceptInvitationRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8640,7 @@ func (x *AcceptInvitationRequest) String() string {
 func (*AcceptInvitationRequest) ProtoMessage() {}
 
 func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[93]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8653,7 @@ func (x *AcceptInvitationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptInvitationRequest.ProtoReflect.Descriptor instead.
 func (*AcceptInvitationRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{93}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AcceptInvitationRequest) GetSecret() string {
@@ -8541,7 +8687,7 @@ type RenewLoginRequest struct {
 
 func (x *RenewLoginRequest) Reset() {
 	*x = RenewLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8699,7 @@ func (x *RenewLoginRequest) String() string {
 func (*RenewLoginRequest) ProtoMessage() {}
 
 func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[94]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8712,7 @@ func (x *RenewLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLoginRequest.ProtoReflect.Descriptor instead.
 func (*RenewLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{94}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RenewLoginRequest) GetCsr() []byte {
@@ -8596,7 +8742,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8608,7 +8754,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[95]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8621,7 +8767,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{95}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Login) GetUser() *User {
@@ -8660,7 +8806,7 @@ type ShowLoginRequest struct {
 
 func (x *ShowLoginRequest) Reset() {
 	*x = ShowLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8672,7 +8818,7 @@ func (x *ShowLoginRequest) String() string {
 func (*ShowLoginRequest) ProtoMessage() {}
 
 func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[96]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8685,7 +8831,7 @@ func (x *ShowLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginRequest.ProtoReflect.Descriptor instead.
 func (*ShowLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{96}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
 }
 
 type ShowLoginResponse struct {
@@ -8697,7 +8843,7 @@ type ShowLoginResponse struct {
 
 func (x *ShowLoginResponse) Reset() {
 	*x = ShowLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8709,7 +8855,7 @@ func (x *ShowLoginResponse) String() string {
 func (*ShowLoginResponse) ProtoMessage() {}
 
 func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[97]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8722,7 +8868,7 @@ func (x *ShowLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowLoginResponse.ProtoReflect.Descriptor instead.
 func (*ShowLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{97}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ShowLoginResponse) GetUser() *User {
@@ -8740,7 +8886,7 @@ type ShowPageTokenRequest struct {
 
 func (x *ShowPageTokenRequest) Reset() {
 	*x = ShowPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8752,7 +8898,7 @@ func (x *ShowPageTokenRequest) String() string {
 func (*ShowPageTokenRequest) ProtoMessage() {}
 
 func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[98]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8765,7 +8911,7 @@ func (x *ShowPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{98}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
 }
 
 type ShowPageTokenResponse struct {
@@ -8778,7 +8924,7 @@ type ShowPageTokenResponse struct {
 
 func (x *ShowPageTokenResponse) Reset() {
 	*x = ShowPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8790,7 +8936,7 @@ func (x *ShowPageTokenResponse) String() string {
 func (*ShowPageTokenResponse) ProtoMessage() {}
 
 func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[99]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8803,7 +8949,7 @@ func (x *ShowPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{99}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ShowPageTokenResponse) GetToken() string {
@@ -8829,7 +8975,7 @@ type CheckPageTokenRequest struct {
 
 func (x *CheckPageTokenRequest) Reset() {
 	*x = CheckPageTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +8987,7 @@ func (x *CheckPageTokenRequest) String() string {
 func (*CheckPageTokenRequest) ProtoMessage() {}
 
 func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[100]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +9000,7 @@ func (x *CheckPageTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenRequest.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{100}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *CheckPageTokenRequest) GetToken() string {
@@ -8875,7 +9021,7 @@ type CheckPageTokenResponse struct {
 
 func (x *CheckPageTokenResponse) Reset() {
 	*x = CheckPageTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8887,7 +9033,7 @@ func (x *CheckPageTokenResponse) String() string {
 func (*CheckPageTokenResponse) ProtoMessage() {}
 
 func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[101]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8900,7 +9046,7 @@ func (x *CheckPageTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckPageTokenResponse.ProtoReflect.Descriptor instead.
 func (*CheckPageTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{101}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *CheckPageTokenResponse) GetUser() *User {
@@ -8938,7 +9084,7 @@ type Actor struct {
 
 func (x *Actor) Reset() {
 	*x = Actor{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8950,7 +9096,7 @@ func (x *Actor) String() string {
 func (*Actor) ProtoMessage() {}
 
 func (x *Actor) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[102]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8963,7 +9109,7 @@ func (x *Actor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Actor.ProtoReflect.Descriptor instead.
 func (*Actor) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{102}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Actor) GetUser() string {
@@ -9022,7 +9168,7 @@ type AuditEntry struct {
 
 func (x *AuditEntry) Reset() {
 	*x = AuditEntry{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9034,7 +9180,7 @@ func (x *AuditEntry) String() string {
 func (*AuditEntry) ProtoMessage() {}
 
 func (x *AuditEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[103]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9047,7 +9193,7 @@ func (x *AuditEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEntry.ProtoReflect.Descriptor instead.
 func (*AuditEntry) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{103}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AuditEntry) GetId() string {
@@ -9144,7 +9290,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9156,7 +9302,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[104]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9169,7 +9315,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{104}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListAuditRequest) GetSinceMs() int64 {
@@ -9195,7 +9341,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9207,7 +9353,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[105]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9220,7 +9366,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{105}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListAuditResponse) GetEntries() []*AuditEntry {
@@ -9240,7 +9386,7 @@ type RecordAuditRequest struct {
 
 func (x *RecordAuditRequest) Reset() {
 	*x = RecordAuditRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9252,7 +9398,7 @@ func (x *RecordAuditRequest) String() string {
 func (*RecordAuditRequest) ProtoMessage() {}
 
 func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[106]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9265,7 +9411,7 @@ func (x *RecordAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditRequest.ProtoReflect.Descriptor instead.
 func (*RecordAuditRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{106}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RecordAuditRequest) GetNode() string {
@@ -9290,7 +9436,7 @@ type RecordAuditResponse struct {
 
 func (x *RecordAuditResponse) Reset() {
 	*x = RecordAuditResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9302,7 +9448,7 @@ func (x *RecordAuditResponse) String() string {
 func (*RecordAuditResponse) ProtoMessage() {}
 
 func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[107]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9315,7 +9461,7 @@ func (x *RecordAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAuditResponse.ProtoReflect.Descriptor instead.
 func (*RecordAuditResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{107}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
 }
 
 // AuthorizeRequest has a call of the service Node that a user makes.
@@ -9331,7 +9477,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9343,7 +9489,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[108]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9356,7 +9502,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{108}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *AuthorizeRequest) GetNode() string {
@@ -9399,7 +9545,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9411,7 +9557,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[109]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9424,7 +9570,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{109}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *AuthorizeResponse) GetRole() string {
@@ -9468,7 +9614,7 @@ type ImageRights struct {
 
 func (x *ImageRights) Reset() {
 	*x = ImageRights{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9480,7 +9626,7 @@ func (x *ImageRights) String() string {
 func (*ImageRights) ProtoMessage() {}
 
 func (x *ImageRights) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[110]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9493,7 +9639,7 @@ func (x *ImageRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRights.ProtoReflect.Descriptor instead.
 func (*ImageRights) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{110}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ImageRights) GetStacks() []string {
@@ -9542,7 +9688,7 @@ type ReadViewRequest struct {
 
 func (x *ReadViewRequest) Reset() {
 	*x = ReadViewRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9554,7 +9700,7 @@ func (x *ReadViewRequest) String() string {
 func (*ReadViewRequest) ProtoMessage() {}
 
 func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[111]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9567,7 +9713,7 @@ func (x *ReadViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewRequest.ProtoReflect.Descriptor instead.
 func (*ReadViewRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{111}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ReadViewRequest) GetNode() string {
@@ -9667,7 +9813,7 @@ type ReadViewResponse struct {
 
 func (x *ReadViewResponse) Reset() {
 	*x = ReadViewResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9679,7 +9825,7 @@ func (x *ReadViewResponse) String() string {
 func (*ReadViewResponse) ProtoMessage() {}
 
 func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[112]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9692,7 +9838,7 @@ func (x *ReadViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadViewResponse.ProtoReflect.Descriptor instead.
 func (*ReadViewResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{112}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ReadViewResponse) GetServices() []*Service {
@@ -9752,7 +9898,7 @@ type CreateNetworkRequest struct {
 
 func (x *CreateNetworkRequest) Reset() {
 	*x = CreateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9764,7 +9910,7 @@ func (x *CreateNetworkRequest) String() string {
 func (*CreateNetworkRequest) ProtoMessage() {}
 
 func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[113]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9777,7 +9923,7 @@ func (x *CreateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*CreateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{113}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CreateNetworkRequest) GetName() string {
@@ -9936,7 +10082,7 @@ type CreateNetworkResponse struct {
 
 func (x *CreateNetworkResponse) Reset() {
 	*x = CreateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9948,7 +10094,7 @@ func (x *CreateNetworkResponse) String() string {
 func (*CreateNetworkResponse) ProtoMessage() {}
 
 func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[114]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9961,7 +10107,7 @@ func (x *CreateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*CreateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{114}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CreateNetworkResponse) GetNetwork() *Network {
@@ -9980,7 +10126,7 @@ type ListNetworksRequest struct {
 
 func (x *ListNetworksRequest) Reset() {
 	*x = ListNetworksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9992,7 +10138,7 @@ func (x *ListNetworksRequest) String() string {
 func (*ListNetworksRequest) ProtoMessage() {}
 
 func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[115]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10005,7 +10151,7 @@ func (x *ListNetworksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksRequest.ProtoReflect.Descriptor instead.
 func (*ListNetworksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{115}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ListNetworksRequest) GetRefs() []string {
@@ -10024,7 +10170,7 @@ type ListNetworksResponse struct {
 
 func (x *ListNetworksResponse) Reset() {
 	*x = ListNetworksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10036,7 +10182,7 @@ func (x *ListNetworksResponse) String() string {
 func (*ListNetworksResponse) ProtoMessage() {}
 
 func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[116]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10049,7 +10195,7 @@ func (x *ListNetworksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNetworksResponse.ProtoReflect.Descriptor instead.
 func (*ListNetworksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{116}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ListNetworksResponse) GetNetworks() []*Network {
@@ -10069,7 +10215,7 @@ type RemoveNetworkRequest struct {
 
 func (x *RemoveNetworkRequest) Reset() {
 	*x = RemoveNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10081,7 +10227,7 @@ func (x *RemoveNetworkRequest) String() string {
 func (*RemoveNetworkRequest) ProtoMessage() {}
 
 func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[117]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10094,7 +10240,7 @@ func (x *RemoveNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{117}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RemoveNetworkRequest) GetRef() string {
@@ -10119,7 +10265,7 @@ type RemoveNetworkResponse struct {
 
 func (x *RemoveNetworkResponse) Reset() {
 	*x = RemoveNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10131,7 +10277,7 @@ func (x *RemoveNetworkResponse) String() string {
 func (*RemoveNetworkResponse) ProtoMessage() {}
 
 func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[118]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10144,7 +10290,7 @@ func (x *RemoveNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetworkResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{118}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
 }
 
 type UpdateNetworkRequest struct {
@@ -10157,7 +10303,7 @@ type UpdateNetworkRequest struct {
 
 func (x *UpdateNetworkRequest) Reset() {
 	*x = UpdateNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10169,7 +10315,7 @@ func (x *UpdateNetworkRequest) String() string {
 func (*UpdateNetworkRequest) ProtoMessage() {}
 
 func (x *UpdateNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[119]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10182,7 +10328,7 @@ func (x *UpdateNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNetworkRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{119}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *UpdateNetworkRequest) GetRef() string {
@@ -10207,7 +10353,7 @@ type UpdateNetworkResponse struct {
 
 func (x *UpdateNetworkResponse) Reset() {
 	*x = UpdateNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10219,7 +10365,7 @@ func (x *UpdateNetworkResponse) String() string {
 func (*UpdateNetworkResponse) ProtoMessage() {}
 
 func (x *UpdateNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[120]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10232,7 +10378,7 @@ func (x *UpdateNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNetworkResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{120}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
 }
 
 type EncryptNetworkRequest struct {
@@ -10245,7 +10391,7 @@ type EncryptNetworkRequest struct {
 
 func (x *EncryptNetworkRequest) Reset() {
 	*x = EncryptNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10257,7 +10403,7 @@ func (x *EncryptNetworkRequest) String() string {
 func (*EncryptNetworkRequest) ProtoMessage() {}
 
 func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[121]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10270,7 +10416,7 @@ func (x *EncryptNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptNetworkRequest.ProtoReflect.Descriptor instead.
 func (*EncryptNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{121}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *EncryptNetworkRequest) GetRef() string {
@@ -10296,7 +10442,7 @@ type EncryptNetworkResponse struct {
 
 func (x *EncryptNetworkResponse) Reset() {
 	*x = EncryptNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10308,7 +10454,7 @@ func (x *EncryptNetworkResponse) String() string {
 func (*EncryptNetworkResponse) ProtoMessage() {}
 
 func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[122]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10321,7 +10467,7 @@ func (x *EncryptNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptNetworkResponse.ProtoReflect.Descriptor instead.
 func (*EncryptNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{122}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *EncryptNetworkResponse) GetNetwork() *Network {
@@ -10340,7 +10486,7 @@ type EncryptClusterRequest struct {
 
 func (x *EncryptClusterRequest) Reset() {
 	*x = EncryptClusterRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10352,7 +10498,7 @@ func (x *EncryptClusterRequest) String() string {
 func (*EncryptClusterRequest) ProtoMessage() {}
 
 func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[123]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10365,7 +10511,7 @@ func (x *EncryptClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptClusterRequest.ProtoReflect.Descriptor instead.
 func (*EncryptClusterRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{123}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *EncryptClusterRequest) GetCancel() bool {
@@ -10383,7 +10529,7 @@ type EncryptClusterResponse struct {
 
 func (x *EncryptClusterResponse) Reset() {
 	*x = EncryptClusterResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10395,7 +10541,7 @@ func (x *EncryptClusterResponse) String() string {
 func (*EncryptClusterResponse) ProtoMessage() {}
 
 func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[124]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10408,7 +10554,7 @@ func (x *EncryptClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptClusterResponse.ProtoReflect.Descriptor instead.
 func (*EncryptClusterResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{124}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
 }
 
 // Address is a floating address.
@@ -10434,7 +10580,7 @@ type Address struct {
 
 func (x *Address) Reset() {
 	*x = Address{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10592,7 @@ func (x *Address) String() string {
 func (*Address) ProtoMessage() {}
 
 func (x *Address) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[125]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10605,7 @@ func (x *Address) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Address.ProtoReflect.Descriptor instead.
 func (*Address) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{125}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Address) GetId() string {
@@ -10575,7 +10721,7 @@ type AddressStatus struct {
 
 func (x *AddressStatus) Reset() {
 	*x = AddressStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10587,7 +10733,7 @@ func (x *AddressStatus) String() string {
 func (*AddressStatus) ProtoMessage() {}
 
 func (x *AddressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[126]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10600,7 +10746,7 @@ func (x *AddressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus.ProtoReflect.Descriptor instead.
 func (*AddressStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *AddressStatus) GetHolders() []string {
@@ -10659,7 +10805,7 @@ type AddressState struct {
 
 func (x *AddressState) Reset() {
 	*x = AddressState{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10671,7 +10817,7 @@ func (x *AddressState) String() string {
 func (*AddressState) ProtoMessage() {}
 
 func (x *AddressState) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[127]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10684,7 +10830,7 @@ func (x *AddressState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressState.ProtoReflect.Descriptor instead.
 func (*AddressState) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{127}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *AddressState) GetId() string {
@@ -10731,7 +10877,7 @@ type CreateAddressRequest struct {
 
 func (x *CreateAddressRequest) Reset() {
 	*x = CreateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10743,7 +10889,7 @@ func (x *CreateAddressRequest) String() string {
 func (*CreateAddressRequest) ProtoMessage() {}
 
 func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[128]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10756,7 +10902,7 @@ func (x *CreateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressRequest.ProtoReflect.Descriptor instead.
 func (*CreateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CreateAddressRequest) GetAddress() *Address {
@@ -10775,7 +10921,7 @@ type CreateAddressResponse struct {
 
 func (x *CreateAddressResponse) Reset() {
 	*x = CreateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10787,7 +10933,7 @@ func (x *CreateAddressResponse) String() string {
 func (*CreateAddressResponse) ProtoMessage() {}
 
 func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[129]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10800,7 +10946,7 @@ func (x *CreateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAddressResponse.ProtoReflect.Descriptor instead.
 func (*CreateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{129}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CreateAddressResponse) GetAddress() *Address {
@@ -10821,7 +10967,7 @@ type UpdateAddressRequest struct {
 
 func (x *UpdateAddressRequest) Reset() {
 	*x = UpdateAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10833,7 +10979,7 @@ func (x *UpdateAddressRequest) String() string {
 func (*UpdateAddressRequest) ProtoMessage() {}
 
 func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[130]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10846,7 +10992,7 @@ func (x *UpdateAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressRequest.ProtoReflect.Descriptor instead.
 func (*UpdateAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{130}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *UpdateAddressRequest) GetRef() string {
@@ -10879,7 +11025,7 @@ type UpdateAddressResponse struct {
 
 func (x *UpdateAddressResponse) Reset() {
 	*x = UpdateAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10891,7 +11037,7 @@ func (x *UpdateAddressResponse) String() string {
 func (*UpdateAddressResponse) ProtoMessage() {}
 
 func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[131]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10904,7 +11050,7 @@ func (x *UpdateAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAddressResponse.ProtoReflect.Descriptor instead.
 func (*UpdateAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{131}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *UpdateAddressResponse) GetAddress() *Address {
@@ -10924,7 +11070,7 @@ type MoveAddressRequest struct {
 
 func (x *MoveAddressRequest) Reset() {
 	*x = MoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10936,7 +11082,7 @@ func (x *MoveAddressRequest) String() string {
 func (*MoveAddressRequest) ProtoMessage() {}
 
 func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[132]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10949,7 +11095,7 @@ func (x *MoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*MoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{132}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *MoveAddressRequest) GetRef() string {
@@ -10975,7 +11121,7 @@ type MoveAddressResponse struct {
 
 func (x *MoveAddressResponse) Reset() {
 	*x = MoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10987,7 +11133,7 @@ func (x *MoveAddressResponse) String() string {
 func (*MoveAddressResponse) ProtoMessage() {}
 
 func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[133]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11000,7 +11146,7 @@ func (x *MoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*MoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{133}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *MoveAddressResponse) GetAddress() *Address {
@@ -11019,7 +11165,7 @@ type ListAddressesRequest struct {
 
 func (x *ListAddressesRequest) Reset() {
 	*x = ListAddressesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11031,7 +11177,7 @@ func (x *ListAddressesRequest) String() string {
 func (*ListAddressesRequest) ProtoMessage() {}
 
 func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[134]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11044,7 +11190,7 @@ func (x *ListAddressesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesRequest.ProtoReflect.Descriptor instead.
 func (*ListAddressesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{134}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListAddressesRequest) GetRefs() []string {
@@ -11063,7 +11209,7 @@ type ListAddressesResponse struct {
 
 func (x *ListAddressesResponse) Reset() {
 	*x = ListAddressesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11075,7 +11221,7 @@ func (x *ListAddressesResponse) String() string {
 func (*ListAddressesResponse) ProtoMessage() {}
 
 func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[135]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11088,7 +11234,7 @@ func (x *ListAddressesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAddressesResponse.ProtoReflect.Descriptor instead.
 func (*ListAddressesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{135}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListAddressesResponse) GetAddresses() []*Address {
@@ -11107,7 +11253,7 @@ type RemoveAddressRequest struct {
 
 func (x *RemoveAddressRequest) Reset() {
 	*x = RemoveAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11119,7 +11265,7 @@ func (x *RemoveAddressRequest) String() string {
 func (*RemoveAddressRequest) ProtoMessage() {}
 
 func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[136]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11132,7 +11278,7 @@ func (x *RemoveAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressRequest.ProtoReflect.Descriptor instead.
 func (*RemoveAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{136}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveAddressRequest) GetRef() string {
@@ -11150,7 +11296,7 @@ type RemoveAddressResponse struct {
 
 func (x *RemoveAddressResponse) Reset() {
 	*x = RemoveAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11162,7 +11308,7 @@ func (x *RemoveAddressResponse) String() string {
 func (*RemoveAddressResponse) ProtoMessage() {}
 
 func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[137]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11175,7 +11321,7 @@ func (x *RemoveAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAddressResponse.ProtoReflect.Descriptor instead.
 func (*RemoveAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{137}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
 }
 
 // Receiver is where the managers send messages about problems, or heartbeats. No call returns its address.
@@ -11193,7 +11339,7 @@ type Receiver struct {
 
 func (x *Receiver) Reset() {
 	*x = Receiver{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11205,7 +11351,7 @@ func (x *Receiver) String() string {
 func (*Receiver) ProtoMessage() {}
 
 func (x *Receiver) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[138]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11218,7 +11364,7 @@ func (x *Receiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receiver.ProtoReflect.Descriptor instead.
 func (*Receiver) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{138}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Receiver) GetName() string {
@@ -11274,7 +11420,7 @@ type CreateReceiverRequest struct {
 
 func (x *CreateReceiverRequest) Reset() {
 	*x = CreateReceiverRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11286,7 +11432,7 @@ func (x *CreateReceiverRequest) String() string {
 func (*CreateReceiverRequest) ProtoMessage() {}
 
 func (x *CreateReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[139]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11299,7 +11445,7 @@ func (x *CreateReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReceiverRequest.ProtoReflect.Descriptor instead.
 func (*CreateReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{139}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CreateReceiverRequest) GetName() string {
@@ -11331,7 +11477,7 @@ type CreateReceiverResponse struct {
 
 func (x *CreateReceiverResponse) Reset() {
 	*x = CreateReceiverResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11343,7 +11489,7 @@ func (x *CreateReceiverResponse) String() string {
 func (*CreateReceiverResponse) ProtoMessage() {}
 
 func (x *CreateReceiverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[140]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11356,7 +11502,7 @@ func (x *CreateReceiverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReceiverResponse.ProtoReflect.Descriptor instead.
 func (*CreateReceiverResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{140}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
 }
 
 type ListReceiversRequest struct {
@@ -11367,7 +11513,7 @@ type ListReceiversRequest struct {
 
 func (x *ListReceiversRequest) Reset() {
 	*x = ListReceiversRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11379,7 +11525,7 @@ func (x *ListReceiversRequest) String() string {
 func (*ListReceiversRequest) ProtoMessage() {}
 
 func (x *ListReceiversRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[141]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11392,7 +11538,7 @@ func (x *ListReceiversRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReceiversRequest.ProtoReflect.Descriptor instead.
 func (*ListReceiversRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{141}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
 }
 
 type ListReceiversResponse struct {
@@ -11404,7 +11550,7 @@ type ListReceiversResponse struct {
 
 func (x *ListReceiversResponse) Reset() {
 	*x = ListReceiversResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11416,7 +11562,7 @@ func (x *ListReceiversResponse) String() string {
 func (*ListReceiversResponse) ProtoMessage() {}
 
 func (x *ListReceiversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[142]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11429,7 +11575,7 @@ func (x *ListReceiversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReceiversResponse.ProtoReflect.Descriptor instead.
 func (*ListReceiversResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{142}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListReceiversResponse) GetReceivers() []*Receiver {
@@ -11448,7 +11594,7 @@ type TestReceiverRequest struct {
 
 func (x *TestReceiverRequest) Reset() {
 	*x = TestReceiverRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11460,7 +11606,7 @@ func (x *TestReceiverRequest) String() string {
 func (*TestReceiverRequest) ProtoMessage() {}
 
 func (x *TestReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[143]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11473,7 +11619,7 @@ func (x *TestReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestReceiverRequest.ProtoReflect.Descriptor instead.
 func (*TestReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{143}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *TestReceiverRequest) GetName() string {
@@ -11491,7 +11637,7 @@ type TestReceiverResponse struct {
 
 func (x *TestReceiverResponse) Reset() {
 	*x = TestReceiverResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11503,7 +11649,7 @@ func (x *TestReceiverResponse) String() string {
 func (*TestReceiverResponse) ProtoMessage() {}
 
 func (x *TestReceiverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[144]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11516,7 +11662,7 @@ func (x *TestReceiverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestReceiverResponse.ProtoReflect.Descriptor instead.
 func (*TestReceiverResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{144}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
 }
 
 type RemoveReceiverRequest struct {
@@ -11528,7 +11674,7 @@ type RemoveReceiverRequest struct {
 
 func (x *RemoveReceiverRequest) Reset() {
 	*x = RemoveReceiverRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11540,7 +11686,7 @@ func (x *RemoveReceiverRequest) String() string {
 func (*RemoveReceiverRequest) ProtoMessage() {}
 
 func (x *RemoveReceiverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[145]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11553,7 +11699,7 @@ func (x *RemoveReceiverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReceiverRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReceiverRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{145}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *RemoveReceiverRequest) GetName() string {
@@ -11571,7 +11717,7 @@ type RemoveReceiverResponse struct {
 
 func (x *RemoveReceiverResponse) Reset() {
 	*x = RemoveReceiverResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11583,7 +11729,7 @@ func (x *RemoveReceiverResponse) String() string {
 func (*RemoveReceiverResponse) ProtoMessage() {}
 
 func (x *RemoveReceiverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[146]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11596,7 +11742,7 @@ func (x *RemoveReceiverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReceiverResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReceiverResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{146}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
 }
 
 // ConnectNetwork attaches a running task or service, which goes on running.
@@ -11616,7 +11762,7 @@ type ConnectNetworkRequest struct {
 
 func (x *ConnectNetworkRequest) Reset() {
 	*x = ConnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11628,7 +11774,7 @@ func (x *ConnectNetworkRequest) String() string {
 func (*ConnectNetworkRequest) ProtoMessage() {}
 
 func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[147]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11641,7 +11787,7 @@ func (x *ConnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{147}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ConnectNetworkRequest) GetNetwork() string {
@@ -11710,7 +11856,7 @@ type ConnectNetworkResponse struct {
 
 func (x *ConnectNetworkResponse) Reset() {
 	*x = ConnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11722,7 +11868,7 @@ func (x *ConnectNetworkResponse) String() string {
 func (*ConnectNetworkResponse) ProtoMessage() {}
 
 func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[148]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11735,7 +11881,7 @@ func (x *ConnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*ConnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{148}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ConnectNetworkResponse) GetTask() *Task {
@@ -11762,7 +11908,7 @@ type DisconnectNetworkRequest struct {
 
 func (x *DisconnectNetworkRequest) Reset() {
 	*x = DisconnectNetworkRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11774,7 +11920,7 @@ func (x *DisconnectNetworkRequest) String() string {
 func (*DisconnectNetworkRequest) ProtoMessage() {}
 
 func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[149]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11787,7 +11933,7 @@ func (x *DisconnectNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{149}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *DisconnectNetworkRequest) GetNetwork() string {
@@ -11814,7 +11960,7 @@ type DisconnectNetworkResponse struct {
 
 func (x *DisconnectNetworkResponse) Reset() {
 	*x = DisconnectNetworkResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11826,7 +11972,7 @@ func (x *DisconnectNetworkResponse) String() string {
 func (*DisconnectNetworkResponse) ProtoMessage() {}
 
 func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[150]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11839,7 +11985,7 @@ func (x *DisconnectNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectNetworkResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{150}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *DisconnectNetworkResponse) GetTask() *Task {
@@ -11870,7 +12016,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11882,7 +12028,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[151]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11895,7 +12041,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{151}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *WatchRequest) GetServices() []string {
@@ -11948,7 +12094,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11960,7 +12106,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[152]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11973,7 +12119,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{152}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *WatchResponse) GetServices() []*Service {
@@ -12021,7 +12167,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12033,7 +12179,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[153]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12046,7 +12192,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{153}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *EventsRequest) GetSinceMs() int64 {
@@ -12079,7 +12225,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12091,7 +12237,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[154]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12104,7 +12250,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{154}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Event) GetAtMs() int64 {
@@ -12177,7 +12323,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12189,7 +12335,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[155]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12202,7 +12348,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{155}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CreateServiceRequest) GetSpec() *ServiceSpec {
@@ -12242,7 +12388,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12254,7 +12400,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[156]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12267,7 +12413,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{156}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CreateServiceResponse) GetService() *Service {
@@ -12298,7 +12444,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12310,7 +12456,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[157]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12323,7 +12469,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{157}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *UpdateServiceRequest) GetRef() string {
@@ -12412,7 +12558,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12424,7 +12570,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[158]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12437,7 +12583,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{158}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *UpdateServiceResponse) GetService() *Service {
@@ -12456,7 +12602,7 @@ type ListServicesRequest struct {
 
 func (x *ListServicesRequest) Reset() {
 	*x = ListServicesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12468,7 +12614,7 @@ func (x *ListServicesRequest) String() string {
 func (*ListServicesRequest) ProtoMessage() {}
 
 func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[159]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12481,7 +12627,7 @@ func (x *ListServicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesRequest.ProtoReflect.Descriptor instead.
 func (*ListServicesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{159}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ListServicesRequest) GetRefs() []string {
@@ -12500,7 +12646,7 @@ type ListServicesResponse struct {
 
 func (x *ListServicesResponse) Reset() {
 	*x = ListServicesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12512,7 +12658,7 @@ func (x *ListServicesResponse) String() string {
 func (*ListServicesResponse) ProtoMessage() {}
 
 func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[160]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12525,7 +12671,7 @@ func (x *ListServicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServicesResponse.ProtoReflect.Descriptor instead.
 func (*ListServicesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{160}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ListServicesResponse) GetServices() []*Service {
@@ -12544,7 +12690,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12556,7 +12702,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[161]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12569,7 +12715,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{161}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RemoveServiceRequest) GetRef() string {
@@ -12589,7 +12735,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12601,7 +12747,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[162]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12614,7 +12760,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{162}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RemoveServiceResponse) GetBehind() []string {
@@ -12640,7 +12786,7 @@ type CreateTaskRequest struct {
 
 func (x *CreateTaskRequest) Reset() {
 	*x = CreateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12652,7 +12798,7 @@ func (x *CreateTaskRequest) String() string {
 func (*CreateTaskRequest) ProtoMessage() {}
 
 func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[163]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12665,7 +12811,7 @@ func (x *CreateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskRequest.ProtoReflect.Descriptor instead.
 func (*CreateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{163}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CreateTaskRequest) GetName() string {
@@ -12733,7 +12879,7 @@ type CreateTaskResponse struct {
 
 func (x *CreateTaskResponse) Reset() {
 	*x = CreateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12745,7 +12891,7 @@ func (x *CreateTaskResponse) String() string {
 func (*CreateTaskResponse) ProtoMessage() {}
 
 func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[164]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12758,7 +12904,7 @@ func (x *CreateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTaskResponse.ProtoReflect.Descriptor instead.
 func (*CreateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{164}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *CreateTaskResponse) GetTask() *Task {
@@ -12780,7 +12926,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12792,7 +12938,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[165]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12805,7 +12951,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{165}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ListTasksRequest) GetRefs() []string {
@@ -12845,7 +12991,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12857,7 +13003,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[166]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12870,7 +13016,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{166}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListTasksResponse) GetTasks() []*Task {
@@ -12891,7 +13037,7 @@ type StopTaskRequest struct {
 
 func (x *StopTaskRequest) Reset() {
 	*x = StopTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12903,7 +13049,7 @@ func (x *StopTaskRequest) String() string {
 func (*StopTaskRequest) ProtoMessage() {}
 
 func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[167]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12916,7 +13062,7 @@ func (x *StopTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskRequest.ProtoReflect.Descriptor instead.
 func (*StopTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{167}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *StopTaskRequest) GetRef() string {
@@ -12948,7 +13094,7 @@ type StopTaskResponse struct {
 
 func (x *StopTaskResponse) Reset() {
 	*x = StopTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12960,7 +13106,7 @@ func (x *StopTaskResponse) String() string {
 func (*StopTaskResponse) ProtoMessage() {}
 
 func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[168]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12973,7 +13119,7 @@ func (x *StopTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTaskResponse.ProtoReflect.Descriptor instead.
 func (*StopTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{168}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
 }
 
 type StartTaskRequest struct {
@@ -12989,7 +13135,7 @@ type StartTaskRequest struct {
 
 func (x *StartTaskRequest) Reset() {
 	*x = StartTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13001,7 +13147,7 @@ func (x *StartTaskRequest) String() string {
 func (*StartTaskRequest) ProtoMessage() {}
 
 func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[169]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13014,7 +13160,7 @@ func (x *StartTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{169}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *StartTaskRequest) GetRef() string {
@@ -13061,7 +13207,7 @@ type StartTaskResponse struct {
 
 func (x *StartTaskResponse) Reset() {
 	*x = StartTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13073,7 +13219,7 @@ func (x *StartTaskResponse) String() string {
 func (*StartTaskResponse) ProtoMessage() {}
 
 func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[170]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13086,7 +13232,7 @@ func (x *StartTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{170}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *StartTaskResponse) GetTask() *Task {
@@ -13106,7 +13252,7 @@ type RenameTaskRequest struct {
 
 func (x *RenameTaskRequest) Reset() {
 	*x = RenameTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13118,7 +13264,7 @@ func (x *RenameTaskRequest) String() string {
 func (*RenameTaskRequest) ProtoMessage() {}
 
 func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[171]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13131,7 +13277,7 @@ func (x *RenameTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskRequest.ProtoReflect.Descriptor instead.
 func (*RenameTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{171}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RenameTaskRequest) GetRef() string {
@@ -13157,7 +13303,7 @@ type RenameTaskResponse struct {
 
 func (x *RenameTaskResponse) Reset() {
 	*x = RenameTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13169,7 +13315,7 @@ func (x *RenameTaskResponse) String() string {
 func (*RenameTaskResponse) ProtoMessage() {}
 
 func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[172]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13182,7 +13328,7 @@ func (x *RenameTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenameTaskResponse.ProtoReflect.Descriptor instead.
 func (*RenameTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{172}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RenameTaskResponse) GetTask() *Task {
@@ -13206,7 +13352,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13218,7 +13364,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[173]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13231,7 +13377,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{173}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *UpdateTaskRequest) GetRef() string {
@@ -13287,7 +13433,7 @@ type ListAttachableRequest struct {
 
 func (x *ListAttachableRequest) Reset() {
 	*x = ListAttachableRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13299,7 +13445,7 @@ func (x *ListAttachableRequest) String() string {
 func (*ListAttachableRequest) ProtoMessage() {}
 
 func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[174]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13312,7 +13458,7 @@ func (x *ListAttachableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachableRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{174}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListAttachableRequest) GetNode() string {
@@ -13346,7 +13492,7 @@ type ListAttachableResponse struct {
 
 func (x *ListAttachableResponse) Reset() {
 	*x = ListAttachableResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13358,7 +13504,7 @@ func (x *ListAttachableResponse) String() string {
 func (*ListAttachableResponse) ProtoMessage() {}
 
 func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[175]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13371,7 +13517,7 @@ func (x *ListAttachableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachableResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachableResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{175}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ListAttachableResponse) GetNetworks() []*Network {
@@ -13400,7 +13546,7 @@ type ListAttachedRequest struct {
 
 func (x *ListAttachedRequest) Reset() {
 	*x = ListAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13412,7 +13558,7 @@ func (x *ListAttachedRequest) String() string {
 func (*ListAttachedRequest) ProtoMessage() {}
 
 func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[176]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13425,7 +13571,7 @@ func (x *ListAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ListAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{176}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ListAttachedRequest) GetNode() string {
@@ -13465,7 +13611,7 @@ type ListAttachedResponse struct {
 
 func (x *ListAttachedResponse) Reset() {
 	*x = ListAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13477,7 +13623,7 @@ func (x *ListAttachedResponse) String() string {
 func (*ListAttachedResponse) ProtoMessage() {}
 
 func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[177]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13490,7 +13636,7 @@ func (x *ListAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ListAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{177}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ListAttachedResponse) GetTasks() []*Task {
@@ -13519,7 +13665,7 @@ type ChangeAttachedRequest struct {
 
 func (x *ChangeAttachedRequest) Reset() {
 	*x = ChangeAttachedRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13531,7 +13677,7 @@ func (x *ChangeAttachedRequest) String() string {
 func (*ChangeAttachedRequest) ProtoMessage() {}
 
 func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[178]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13544,7 +13690,7 @@ func (x *ChangeAttachedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedRequest.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{178}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ChangeAttachedRequest) GetNode() string {
@@ -13665,7 +13811,7 @@ type ChangeAttachedResponse struct {
 
 func (x *ChangeAttachedResponse) Reset() {
 	*x = ChangeAttachedResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13677,7 +13823,7 @@ func (x *ChangeAttachedResponse) String() string {
 func (*ChangeAttachedResponse) ProtoMessage() {}
 
 func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[179]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13690,7 +13836,7 @@ func (x *ChangeAttachedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeAttachedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeAttachedResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{179}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ChangeAttachedResponse) GetTask() *Task {
@@ -13718,7 +13864,7 @@ type OfferAddressRequest struct {
 
 func (x *OfferAddressRequest) Reset() {
 	*x = OfferAddressRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13730,7 +13876,7 @@ func (x *OfferAddressRequest) String() string {
 func (*OfferAddressRequest) ProtoMessage() {}
 
 func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[180]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13743,7 +13889,7 @@ func (x *OfferAddressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressRequest.ProtoReflect.Descriptor instead.
 func (*OfferAddressRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{180}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *OfferAddressRequest) GetNode() string {
@@ -13776,7 +13922,7 @@ type OfferAddressResponse struct {
 
 func (x *OfferAddressResponse) Reset() {
 	*x = OfferAddressResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13788,7 +13934,7 @@ func (x *OfferAddressResponse) String() string {
 func (*OfferAddressResponse) ProtoMessage() {}
 
 func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[181]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13801,7 +13947,7 @@ func (x *OfferAddressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferAddressResponse.ProtoReflect.Descriptor instead.
 func (*OfferAddressResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{181}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *OfferAddressResponse) GetAddr() string {
@@ -13826,7 +13972,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13838,7 +13984,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[182]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13851,7 +13997,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{182}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Attached) GetId() string {
@@ -13905,7 +14051,7 @@ type UpdateTaskResponse struct {
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13917,7 +14063,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[183]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13930,7 +14076,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{183}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *UpdateTaskResponse) GetTask() *Task {
@@ -13949,7 +14095,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13961,7 +14107,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[184]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13974,7 +14120,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{184}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ListNodesRequest) GetRefs() []string {
@@ -13993,7 +14139,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14005,7 +14151,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[185]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14018,7 +14164,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{185}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeInfo {
@@ -14043,7 +14189,7 @@ type UpdateNodeRequest struct {
 
 func (x *UpdateNodeRequest) Reset() {
 	*x = UpdateNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14055,7 +14201,7 @@ func (x *UpdateNodeRequest) String() string {
 func (*UpdateNodeRequest) ProtoMessage() {}
 
 func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[186]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14068,7 +14214,7 @@ func (x *UpdateNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{186}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *UpdateNodeRequest) GetRef() string {
@@ -14129,7 +14275,7 @@ type UpdateNodeResponse struct {
 
 func (x *UpdateNodeResponse) Reset() {
 	*x = UpdateNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14141,7 +14287,7 @@ func (x *UpdateNodeResponse) String() string {
 func (*UpdateNodeResponse) ProtoMessage() {}
 
 func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[187]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14154,7 +14300,7 @@ func (x *UpdateNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNodeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{187}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *UpdateNodeResponse) GetNode() *NodeInfo {
@@ -14174,7 +14320,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14186,7 +14332,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[188]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14199,7 +14345,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{188}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RemoveNodeRequest) GetRef() string {
@@ -14224,7 +14370,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14236,7 +14382,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[189]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14249,7 +14395,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{189}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
 }
 
 type JoinNodeRequest struct {
@@ -14264,7 +14410,7 @@ type JoinNodeRequest struct {
 
 func (x *JoinNodeRequest) Reset() {
 	*x = JoinNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14276,7 +14422,7 @@ func (x *JoinNodeRequest) String() string {
 func (*JoinNodeRequest) ProtoMessage() {}
 
 func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[190]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14289,7 +14435,7 @@ func (x *JoinNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeRequest.ProtoReflect.Descriptor instead.
 func (*JoinNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{190}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *JoinNodeRequest) GetNode() *NodeInfo {
@@ -14336,7 +14482,7 @@ type JoinNodeResponse struct {
 
 func (x *JoinNodeResponse) Reset() {
 	*x = JoinNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14348,7 +14494,7 @@ func (x *JoinNodeResponse) String() string {
 func (*JoinNodeResponse) ProtoMessage() {}
 
 func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[191]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14361,7 +14507,7 @@ func (x *JoinNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinNodeResponse.ProtoReflect.Descriptor instead.
 func (*JoinNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{191}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *JoinNodeResponse) GetCluster() *Cluster {
@@ -14432,7 +14578,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14444,7 +14590,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[192]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14457,7 +14603,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{192}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *AdoptRequest) GetNode() string {
@@ -14490,7 +14636,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14502,7 +14648,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[193]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14515,7 +14661,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{193}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *AdoptResponse) GetTasks() []*Task {
@@ -14536,7 +14682,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14548,7 +14694,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[194]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14561,7 +14707,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{194}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *Certificate) GetChain() [][]byte {
@@ -14589,7 +14735,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14601,7 +14747,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[195]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14614,7 +14760,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{195}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RenewCertificateRequest) GetNode() string {
@@ -14634,7 +14780,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14646,7 +14792,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[196]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14659,7 +14805,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{196}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RenewCertificateResponse) GetCertificate() *Certificate {
@@ -14687,7 +14833,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14699,7 +14845,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[197]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14712,7 +14858,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{197}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Lock) GetKey() string {
@@ -14739,7 +14885,7 @@ type LeaveNodeRequest struct {
 
 func (x *LeaveNodeRequest) Reset() {
 	*x = LeaveNodeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14751,7 +14897,7 @@ func (x *LeaveNodeRequest) String() string {
 func (*LeaveNodeRequest) ProtoMessage() {}
 
 func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[198]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14764,7 +14910,7 @@ func (x *LeaveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeRequest.ProtoReflect.Descriptor instead.
 func (*LeaveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{198}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *LeaveNodeRequest) GetNode() string {
@@ -14782,7 +14928,7 @@ type LeaveNodeResponse struct {
 
 func (x *LeaveNodeResponse) Reset() {
 	*x = LeaveNodeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14794,7 +14940,7 @@ func (x *LeaveNodeResponse) String() string {
 func (*LeaveNodeResponse) ProtoMessage() {}
 
 func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[199]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14807,7 +14953,7 @@ func (x *LeaveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeResponse.ProtoReflect.Descriptor instead.
 func (*LeaveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{199}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
 }
 
 type ShowTokenRequest struct {
@@ -14819,7 +14965,7 @@ type ShowTokenRequest struct {
 
 func (x *ShowTokenRequest) Reset() {
 	*x = ShowTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14831,7 +14977,7 @@ func (x *ShowTokenRequest) String() string {
 func (*ShowTokenRequest) ProtoMessage() {}
 
 func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[200]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14844,7 +14990,7 @@ func (x *ShowTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenRequest.ProtoReflect.Descriptor instead.
 func (*ShowTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{200}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ShowTokenRequest) GetRole() string {
@@ -14866,7 +15012,7 @@ type ShowTokenResponse struct {
 
 func (x *ShowTokenResponse) Reset() {
 	*x = ShowTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14878,7 +15024,7 @@ func (x *ShowTokenResponse) String() string {
 func (*ShowTokenResponse) ProtoMessage() {}
 
 func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[201]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14891,7 +15037,7 @@ func (x *ShowTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowTokenResponse.ProtoReflect.Descriptor instead.
 func (*ShowTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{201}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ShowTokenResponse) GetToken() string {
@@ -14931,7 +15077,7 @@ type RotateTokenRequest struct {
 
 func (x *RotateTokenRequest) Reset() {
 	*x = RotateTokenRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14943,7 +15089,7 @@ func (x *RotateTokenRequest) String() string {
 func (*RotateTokenRequest) ProtoMessage() {}
 
 func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[202]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14956,7 +15102,7 @@ func (x *RotateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{202}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RotateTokenRequest) GetRole() string {
@@ -14975,7 +15121,7 @@ type RotateTokenResponse struct {
 
 func (x *RotateTokenResponse) Reset() {
 	*x = RotateTokenResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14987,7 +15133,7 @@ func (x *RotateTokenResponse) String() string {
 func (*RotateTokenResponse) ProtoMessage() {}
 
 func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[203]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15000,7 +15146,7 @@ func (x *RotateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{203}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RotateTokenResponse) GetToken() string {
@@ -15018,7 +15164,7 @@ type ShowCARequest struct {
 
 func (x *ShowCARequest) Reset() {
 	*x = ShowCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15030,7 +15176,7 @@ func (x *ShowCARequest) String() string {
 func (*ShowCARequest) ProtoMessage() {}
 
 func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[204]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15043,7 +15189,7 @@ func (x *ShowCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCARequest.ProtoReflect.Descriptor instead.
 func (*ShowCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{204}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
 }
 
 type ShowCAResponse struct {
@@ -15059,7 +15205,7 @@ type ShowCAResponse struct {
 
 func (x *ShowCAResponse) Reset() {
 	*x = ShowCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15071,7 +15217,7 @@ func (x *ShowCAResponse) String() string {
 func (*ShowCAResponse) ProtoMessage() {}
 
 func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[205]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15084,7 +15230,7 @@ func (x *ShowCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ShowCAResponse) GetRoot() *ShowCAResponse_Root {
@@ -15131,7 +15277,7 @@ type UnlockKeyRequest struct {
 
 func (x *UnlockKeyRequest) Reset() {
 	*x = UnlockKeyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15143,7 +15289,7 @@ func (x *UnlockKeyRequest) String() string {
 func (*UnlockKeyRequest) ProtoMessage() {}
 
 func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[206]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15156,7 +15302,7 @@ func (x *UnlockKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyRequest.ProtoReflect.Descriptor instead.
 func (*UnlockKeyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{206}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *UnlockKeyRequest) GetRotate() bool {
@@ -15175,7 +15321,7 @@ type UnlockKeyResponse struct {
 
 func (x *UnlockKeyResponse) Reset() {
 	*x = UnlockKeyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15187,7 +15333,7 @@ func (x *UnlockKeyResponse) String() string {
 func (*UnlockKeyResponse) ProtoMessage() {}
 
 func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[207]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15200,7 +15346,7 @@ func (x *UnlockKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockKeyResponse.ProtoReflect.Descriptor instead.
 func (*UnlockKeyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *UnlockKeyResponse) GetKey() string {
@@ -15218,7 +15364,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15230,7 +15376,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[208]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15243,7 +15389,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{208}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
 }
 
 type RotateCAResponse struct {
@@ -15255,7 +15401,7 @@ type RotateCAResponse struct {
 
 func (x *RotateCAResponse) Reset() {
 	*x = RotateCAResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15267,7 +15413,7 @@ func (x *RotateCAResponse) String() string {
 func (*RotateCAResponse) ProtoMessage() {}
 
 func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[209]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15280,7 +15426,7 @@ func (x *RotateCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAResponse.ProtoReflect.Descriptor instead.
 func (*RotateCAResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{209}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RotateCAResponse) GetDigest() string {
@@ -15299,7 +15445,7 @@ type AdmitManagerRequest struct {
 
 func (x *AdmitManagerRequest) Reset() {
 	*x = AdmitManagerRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15311,7 +15457,7 @@ func (x *AdmitManagerRequest) String() string {
 func (*AdmitManagerRequest) ProtoMessage() {}
 
 func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[210]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15324,7 +15470,7 @@ func (x *AdmitManagerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerRequest.ProtoReflect.Descriptor instead.
 func (*AdmitManagerRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{210}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *AdmitManagerRequest) GetNode() string {
@@ -15345,7 +15491,7 @@ type AdmitManagerResponse struct {
 
 func (x *AdmitManagerResponse) Reset() {
 	*x = AdmitManagerResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15357,7 +15503,7 @@ func (x *AdmitManagerResponse) String() string {
 func (*AdmitManagerResponse) ProtoMessage() {}
 
 func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[211]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15370,7 +15516,7 @@ func (x *AdmitManagerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitManagerResponse.ProtoReflect.Descriptor instead.
 func (*AdmitManagerResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{211}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *AdmitManagerResponse) GetTerm() uint64 {
@@ -15403,7 +15549,7 @@ type CreateBlobRequest struct {
 
 func (x *CreateBlobRequest) Reset() {
 	*x = CreateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15415,7 +15561,7 @@ func (x *CreateBlobRequest) String() string {
 func (*CreateBlobRequest) ProtoMessage() {}
 
 func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[212]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15428,7 +15574,7 @@ func (x *CreateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobRequest.ProtoReflect.Descriptor instead.
 func (*CreateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{212}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *CreateBlobRequest) GetBlob() *Blob {
@@ -15447,7 +15593,7 @@ type CreateBlobResponse struct {
 
 func (x *CreateBlobResponse) Reset() {
 	*x = CreateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15459,7 +15605,7 @@ func (x *CreateBlobResponse) String() string {
 func (*CreateBlobResponse) ProtoMessage() {}
 
 func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[213]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15472,7 +15618,7 @@ func (x *CreateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBlobResponse.ProtoReflect.Descriptor instead.
 func (*CreateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{213}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *CreateBlobResponse) GetBlob() *Blob {
@@ -15494,7 +15640,7 @@ type UpdateBlobRequest struct {
 
 func (x *UpdateBlobRequest) Reset() {
 	*x = UpdateBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15506,7 +15652,7 @@ func (x *UpdateBlobRequest) String() string {
 func (*UpdateBlobRequest) ProtoMessage() {}
 
 func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[214]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15519,7 +15665,7 @@ func (x *UpdateBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{214}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *UpdateBlobRequest) GetKind() string {
@@ -15559,7 +15705,7 @@ type UpdateBlobResponse struct {
 
 func (x *UpdateBlobResponse) Reset() {
 	*x = UpdateBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15571,7 +15717,7 @@ func (x *UpdateBlobResponse) String() string {
 func (*UpdateBlobResponse) ProtoMessage() {}
 
 func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[215]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15584,7 +15730,7 @@ func (x *UpdateBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBlobResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{215}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *UpdateBlobResponse) GetBlob() *Blob {
@@ -15608,7 +15754,7 @@ type ReplaceBlobRequest struct {
 
 func (x *ReplaceBlobRequest) Reset() {
 	*x = ReplaceBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15620,7 +15766,7 @@ func (x *ReplaceBlobRequest) String() string {
 func (*ReplaceBlobRequest) ProtoMessage() {}
 
 func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[216]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15633,7 +15779,7 @@ func (x *ReplaceBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{216}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *ReplaceBlobRequest) GetBlob() *Blob {
@@ -15666,7 +15812,7 @@ type ReplaceBlobResponse struct {
 
 func (x *ReplaceBlobResponse) Reset() {
 	*x = ReplaceBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15678,7 +15824,7 @@ func (x *ReplaceBlobResponse) String() string {
 func (*ReplaceBlobResponse) ProtoMessage() {}
 
 func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[217]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15691,7 +15837,7 @@ func (x *ReplaceBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceBlobResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{217}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *ReplaceBlobResponse) GetBlob() *Blob {
@@ -15711,7 +15857,7 @@ type ListBlobsRequest struct {
 
 func (x *ListBlobsRequest) Reset() {
 	*x = ListBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15723,7 +15869,7 @@ func (x *ListBlobsRequest) String() string {
 func (*ListBlobsRequest) ProtoMessage() {}
 
 func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[218]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15736,7 +15882,7 @@ func (x *ListBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsRequest.ProtoReflect.Descriptor instead.
 func (*ListBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{218}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ListBlobsRequest) GetKind() string {
@@ -15762,7 +15908,7 @@ type ListBlobsResponse struct {
 
 func (x *ListBlobsResponse) Reset() {
 	*x = ListBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15774,7 +15920,7 @@ func (x *ListBlobsResponse) String() string {
 func (*ListBlobsResponse) ProtoMessage() {}
 
 func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[219]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15787,7 +15933,7 @@ func (x *ListBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBlobsResponse.ProtoReflect.Descriptor instead.
 func (*ListBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{219}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ListBlobsResponse) GetBlobs() []*Blob {
@@ -15807,7 +15953,7 @@ type RemoveBlobRequest struct {
 
 func (x *RemoveBlobRequest) Reset() {
 	*x = RemoveBlobRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15819,7 +15965,7 @@ func (x *RemoveBlobRequest) String() string {
 func (*RemoveBlobRequest) ProtoMessage() {}
 
 func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[220]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15832,7 +15978,7 @@ func (x *RemoveBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobRequest.ProtoReflect.Descriptor instead.
 func (*RemoveBlobRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{220}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *RemoveBlobRequest) GetKind() string {
@@ -15857,7 +16003,7 @@ type RemoveBlobResponse struct {
 
 func (x *RemoveBlobResponse) Reset() {
 	*x = RemoveBlobResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15869,7 +16015,7 @@ func (x *RemoveBlobResponse) String() string {
 func (*RemoveBlobResponse) ProtoMessage() {}
 
 func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[221]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15882,7 +16028,7 @@ func (x *RemoveBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBlobResponse.ProtoReflect.Descriptor instead.
 func (*RemoveBlobResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{221}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
 }
 
 type TaskBlobsRequest struct {
@@ -15895,7 +16041,7 @@ type TaskBlobsRequest struct {
 
 func (x *TaskBlobsRequest) Reset() {
 	*x = TaskBlobsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15907,7 +16053,7 @@ func (x *TaskBlobsRequest) String() string {
 func (*TaskBlobsRequest) ProtoMessage() {}
 
 func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[222]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15920,7 +16066,7 @@ func (x *TaskBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsRequest.ProtoReflect.Descriptor instead.
 func (*TaskBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{222}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *TaskBlobsRequest) GetNode() string {
@@ -15946,7 +16092,7 @@ type TaskBlobsResponse struct {
 
 func (x *TaskBlobsResponse) Reset() {
 	*x = TaskBlobsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15958,7 +16104,7 @@ func (x *TaskBlobsResponse) String() string {
 func (*TaskBlobsResponse) ProtoMessage() {}
 
 func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[223]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15971,7 +16117,7 @@ func (x *TaskBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskBlobsResponse.ProtoReflect.Descriptor instead.
 func (*TaskBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{223}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *TaskBlobsResponse) GetBlobs() []*Blob {
@@ -15993,7 +16139,7 @@ type RenewLeasesRequest struct {
 
 func (x *RenewLeasesRequest) Reset() {
 	*x = RenewLeasesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16005,7 +16151,7 @@ func (x *RenewLeasesRequest) String() string {
 func (*RenewLeasesRequest) ProtoMessage() {}
 
 func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[224]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16018,7 +16164,7 @@ func (x *RenewLeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesRequest.ProtoReflect.Descriptor instead.
 func (*RenewLeasesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{224}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *RenewLeasesRequest) GetNode() string {
@@ -16059,7 +16205,7 @@ type RenewLeasesResponse struct {
 
 func (x *RenewLeasesResponse) Reset() {
 	*x = RenewLeasesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16071,7 +16217,7 @@ func (x *RenewLeasesResponse) String() string {
 func (*RenewLeasesResponse) ProtoMessage() {}
 
 func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[225]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16084,7 +16230,7 @@ func (x *RenewLeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLeasesResponse.ProtoReflect.Descriptor instead.
 func (*RenewLeasesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{225}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *RenewLeasesResponse) GetGranted() []string {
@@ -16117,7 +16263,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16129,7 +16275,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[226]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16142,7 +16288,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{226}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *Change) GetCreateNetwork() *CreateNetworkRequest {
@@ -16206,7 +16352,7 @@ type DeployNeed struct {
 
 func (x *DeployNeed) Reset() {
 	*x = DeployNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16218,7 +16364,7 @@ func (x *DeployNeed) String() string {
 func (*DeployNeed) ProtoMessage() {}
 
 func (x *DeployNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[227]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16231,7 +16377,7 @@ func (x *DeployNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeployNeed.ProtoReflect.Descriptor instead.
 func (*DeployNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{227}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *DeployNeed) GetService() string {
@@ -16273,7 +16419,7 @@ type NoteDeployRequest struct {
 
 func (x *NoteDeployRequest) Reset() {
 	*x = NoteDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16285,7 +16431,7 @@ func (x *NoteDeployRequest) String() string {
 func (*NoteDeployRequest) ProtoMessage() {}
 
 func (x *NoteDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[228]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16298,7 +16444,7 @@ func (x *NoteDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteDeployRequest.ProtoReflect.Descriptor instead.
 func (*NoteDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{228}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *NoteDeployRequest) GetStack() string {
@@ -16373,7 +16519,7 @@ type NoteDeployResponse struct {
 
 func (x *NoteDeployResponse) Reset() {
 	*x = NoteDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16385,7 +16531,7 @@ func (x *NoteDeployResponse) String() string {
 func (*NoteDeployResponse) ProtoMessage() {}
 
 func (x *NoteDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[229]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16398,7 +16544,7 @@ func (x *NoteDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteDeployResponse.ProtoReflect.Descriptor instead.
 func (*NoteDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{229}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *NoteDeployResponse) GetWarning() string {
@@ -16417,7 +16563,7 @@ type ShowFormerDeployRequest struct {
 
 func (x *ShowFormerDeployRequest) Reset() {
 	*x = ShowFormerDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16429,7 +16575,7 @@ func (x *ShowFormerDeployRequest) String() string {
 func (*ShowFormerDeployRequest) ProtoMessage() {}
 
 func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[230]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16442,7 +16588,7 @@ func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployRequest.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{230}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *ShowFormerDeployRequest) GetStack() string {
@@ -16468,7 +16614,7 @@ type ShowFormerDeployResponse struct {
 
 func (x *ShowFormerDeployResponse) Reset() {
 	*x = ShowFormerDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16480,7 +16626,7 @@ func (x *ShowFormerDeployResponse) String() string {
 func (*ShowFormerDeployResponse) ProtoMessage() {}
 
 func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[231]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16493,7 +16639,7 @@ func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployResponse.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{231}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *ShowFormerDeployResponse) GetStack() string {
@@ -16563,7 +16709,7 @@ type CheckChangesRequest struct {
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16575,7 +16721,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16588,7 +16734,7 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
@@ -16607,7 +16753,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16619,7 +16765,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16632,7 +16778,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -16655,7 +16801,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16667,7 +16813,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16680,7 +16826,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -16752,7 +16898,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16764,7 +16910,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16777,7 +16923,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -16919,7 +17065,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16931,7 +17077,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16944,7 +17090,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -16986,7 +17132,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16998,7 +17144,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17011,7 +17157,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -17105,7 +17251,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17117,7 +17263,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17130,7 +17276,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -17488,7 +17634,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17500,7 +17646,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17513,7 +17659,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *HeldImage) GetName() string {
@@ -17554,7 +17700,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17566,7 +17712,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17579,7 +17725,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -17606,7 +17752,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17618,7 +17764,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17631,7 +17777,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -17657,7 +17803,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17669,7 +17815,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17682,7 +17828,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -17709,7 +17855,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17721,7 +17867,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17734,7 +17880,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -17796,7 +17942,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17808,7 +17954,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17821,7 +17967,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -17847,7 +17993,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17859,7 +18005,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17872,7 +18018,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -17890,7 +18036,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17902,7 +18048,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17915,7 +18061,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 type ListImageNeedsResponse struct {
@@ -17927,7 +18073,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17939,7 +18085,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17952,7 +18098,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -17974,7 +18120,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17986,7 +18132,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17999,7 +18145,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -18039,7 +18185,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18051,7 +18197,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18064,7 +18210,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -18138,7 +18284,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18150,7 +18296,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18163,7 +18309,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -18275,13 +18421,17 @@ type VolumeMove struct {
 	TotalBytes    int64                  `protobuf:"varint,13,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"` // 0: not known yet
 	WaitsFor      string                 `protobuf:"bytes,14,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`        // why it may not stop its replicas yet, like "waits for replica db.2, which is starting"
 	Stalled       bool                   `protobuf:"varint,15,opt,name=stalled,proto3" json:"stalled,omitempty"`                         // that wait doesn't end by itself
+	Standby       string                 `protobuf:"bytes,16,opt,name=standby,proto3" json:"standby,omitempty"`                          // ID of the standby on the target that has the volumes
+	Failover      bool                   `protobuf:"varint,17,opt,name=failover,proto3" json:"failover,omitempty"`                       // that copy takes over even if the source doesn't answer
+	FromDown      bool                   `protobuf:"varint,18,opt,name=from_down,json=fromDown,proto3" json:"from_down,omitempty"`
+	Lossless      bool                   `protobuf:"varint,19,opt,name=lossless,proto3" json:"lossless,omitempty"` // the source of a failover has sent its last changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18293,7 +18443,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18306,7 +18456,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -18414,6 +18564,822 @@ func (x *VolumeMove) GetStalled() bool {
 	return false
 }
 
+func (x *VolumeMove) GetStandby() string {
+	if x != nil {
+		return x.Standby
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetFailover() bool {
+	if x != nil {
+		return x.Failover
+	}
+	return false
+}
+
+func (x *VolumeMove) GetFromDown() bool {
+	if x != nil {
+		return x.FromDown
+	}
+	return false
+}
+
+func (x *VolumeMove) GetLossless() bool {
+	if x != nil {
+		return x.Lossless
+	}
+	return false
+}
+
+// Standby is a copy of a replica's volumes on another node (spec.Standby).
+type Standby struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Volumes       []string               `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"` // node ID
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`     // node ID
+	FromName      string                 `protobuf:"bytes,5,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
+	ToName        string                 `protobuf:"bytes,6,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
+	Ready         bool                   `protobuf:"varint,7,opt,name=ready,proto3" json:"ready,omitempty"`                    // it has a complete copy
+	EveryMs       int64                  `protobuf:"varint,8,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"` // how old that may get; 0: it is no longer kept up
+	Renewed       uint64                 `protobuf:"varint,9,opt,name=renewed,proto3" json:"renewed,omitempty"`
+	Report        *StandbyReport         `protobuf:"bytes,10,opt,name=report,proto3" json:"report,omitempty"`                     // absent: its node has not reported to this leader
+	FromAway      string                 `protobuf:"bytes,11,opt,name=from_away,json=fromAway,proto3" json:"from_away,omitempty"` // why the source can't be reached, like "is down"; empty: it can
+	ToAway        string                 `protobuf:"bytes,12,opt,name=to_away,json=toAway,proto3" json:"to_away,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Standby) Reset() {
+	*x = Standby{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Standby) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Standby) ProtoMessage() {}
+
+func (x *Standby) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Standby.ProtoReflect.Descriptor instead.
+func (*Standby) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+}
+
+func (x *Standby) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Standby) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Standby) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *Standby) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *Standby) GetFromName() string {
+	if x != nil {
+		return x.FromName
+	}
+	return ""
+}
+
+func (x *Standby) GetToName() string {
+	if x != nil {
+		return x.ToName
+	}
+	return ""
+}
+
+func (x *Standby) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *Standby) GetEveryMs() int64 {
+	if x != nil {
+		return x.EveryMs
+	}
+	return 0
+}
+
+func (x *Standby) GetRenewed() uint64 {
+	if x != nil {
+		return x.Renewed
+	}
+	return 0
+}
+
+func (x *Standby) GetReport() *StandbyReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+func (x *Standby) GetFromAway() string {
+	if x != nil {
+		return x.FromAway
+	}
+	return ""
+}
+
+func (x *Standby) GetToAway() string {
+	if x != nil {
+		return x.ToAway
+	}
+	return ""
+}
+
+// StandbyReport is what the node of a standby says of it.
+type StandbyReport struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	AgeMs          *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`             // absent: it has no complete copy
+	Trouble        string                 `protobuf:"bytes,3,opt,name=trouble,proto3" json:"trouble,omitempty"`                             // why the last round has brought no newer copy
+	Refused        bool                   `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`                            // the trouble is that the source was emptied or replaced
+	CantStore      bool                   `protobuf:"varint,5,opt,name=cant_store,json=cantStore,proto3" json:"cant_store,omitempty"`       // it is the node's own disk
+	CopiedBytes    int64                  `protobuf:"varint,6,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"` // of the first copy
+	TotalBytes     int64                  `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	LongestPauseUs int64                  `protobuf:"varint,8,opt,name=longest_pause_us,json=longestPauseUs,proto3" json:"longest_pause_us,omitempty"` // of the replica, since the node's agent has started
+	SentBytes      int64                  `protobuf:"varint,9,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`                  // since then
+	Renewed        uint64                 `protobuf:"varint,10,opt,name=renewed,proto3" json:"renewed,omitempty"`                                      // as the last round has known it
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *StandbyReport) Reset() {
+	*x = StandbyReport{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyReport) ProtoMessage() {}
+
+func (x *StandbyReport) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyReport.ProtoReflect.Descriptor instead.
+func (*StandbyReport) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+}
+
+func (x *StandbyReport) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StandbyReport) GetAgeMs() int64 {
+	if x != nil && x.AgeMs != nil {
+		return *x.AgeMs
+	}
+	return 0
+}
+
+func (x *StandbyReport) GetTrouble() string {
+	if x != nil {
+		return x.Trouble
+	}
+	return ""
+}
+
+func (x *StandbyReport) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *StandbyReport) GetCantStore() bool {
+	if x != nil {
+		return x.CantStore
+	}
+	return false
+}
+
+func (x *StandbyReport) GetCopiedBytes() int64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *StandbyReport) GetTotalBytes() int64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *StandbyReport) GetLongestPauseUs() int64 {
+	if x != nil {
+		return x.LongestPauseUs
+	}
+	return 0
+}
+
+func (x *StandbyReport) GetSentBytes() int64 {
+	if x != nil {
+		return x.SentBytes
+	}
+	return 0
+}
+
+func (x *StandbyReport) GetRenewed() uint64 {
+	if x != nil {
+		return x.Renewed
+	}
+	return 0
+}
+
+// BackupStatus tells of the backups of a volume, or of the managers' state (spec.BackupRecord).
+type BackupStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"` // empty: the managers' state
+	Backup        *Backup                `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
+	SavedMs       int64                  `protobuf:"varint,3,opt,name=saved_ms,json=savedMs,proto3" json:"saved_ms,omitempty"` // when the last good one began; 0: there is none
+	Snapshot      string                 `protobuf:"bytes,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`               // its ID in the repository
+	Failure       string                 `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`                 // why the last try has failed
+	Answered      int32                  `protobuf:"varint,6,opt,name=answered,proto3" json:"answered,omitempty"`              // how many calls of RunBackup a try has followed
+	NextMs        int64                  `protobuf:"varint,7,opt,name=next_ms,json=nextMs,proto3" json:"next_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupStatus) Reset() {
+	*x = BackupStatus{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupStatus) ProtoMessage() {}
+
+func (x *BackupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
+func (*BackupStatus) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+}
+
+func (x *BackupStatus) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetBackup() *Backup {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+func (x *BackupStatus) GetSavedMs() int64 {
+	if x != nil {
+		return x.SavedMs
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *BackupStatus) GetAnswered() int32 {
+	if x != nil {
+		return x.Answered
+	}
+	return 0
+}
+
+func (x *BackupStatus) GetNextMs() int64 {
+	if x != nil {
+		return x.NextMs
+	}
+	return 0
+}
+
+type SetManagersBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Backup        *Backup                `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetManagersBackupRequest) Reset() {
+	*x = SetManagersBackupRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetManagersBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetManagersBackupRequest) ProtoMessage() {}
+
+func (x *SetManagersBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetManagersBackupRequest.ProtoReflect.Descriptor instead.
+func (*SetManagersBackupRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+}
+
+func (x *SetManagersBackupRequest) GetBackup() *Backup {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+type SetManagersBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetManagersBackupResponse) Reset() {
+	*x = SetManagersBackupResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetManagersBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetManagersBackupResponse) ProtoMessage() {}
+
+func (x *SetManagersBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetManagersBackupResponse.ProtoReflect.Descriptor instead.
+func (*SetManagersBackupResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+}
+
+type RunBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunBackupRequest) Reset() {
+	*x = RunBackupRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunBackupRequest) ProtoMessage() {}
+
+func (x *RunBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunBackupRequest.ProtoReflect.Descriptor instead.
+func (*RunBackupRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+}
+
+func (x *RunBackupRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type RunBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Asked         int32                  `protobuf:"varint,1,opt,name=asked,proto3" json:"asked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunBackupResponse) Reset() {
+	*x = RunBackupResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunBackupResponse) ProtoMessage() {}
+
+func (x *RunBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunBackupResponse.ProtoReflect.Descriptor instead.
+func (*RunBackupResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+}
+
+func (x *RunBackupResponse) GetAsked() int32 {
+	if x != nil {
+		return x.Asked
+	}
+	return 0
+}
+
+type ListBackupsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"` // empty: the managers' state
+	From          *Backup                `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`     // only a repository and a secret, and only for admins; absent: those of the volume
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupsRequest) Reset() {
+	*x = ListBackupsRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupsRequest) ProtoMessage() {}
+
+func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
+func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+}
+
+func (x *ListBackupsRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *ListBackupsRequest) GetFrom() *Backup {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+type ListBackupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Backups       []*SavedBackup         `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"` // oldest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupsResponse) Reset() {
+	*x = ListBackupsResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupsResponse) ProtoMessage() {}
+
+func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
+func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+}
+
+func (x *ListBackupsResponse) GetBackups() []*SavedBackup {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+// SavedBackup is a snapshot of restic.
+type SavedBackup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	TimeMs        int64                  `protobuf:"varint,2,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	Foreign       bool                   `protobuf:"varint,3,opt,name=foreign,proto3" json:"foreign,omitempty"` // another cluster has made it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SavedBackup) Reset() {
+	*x = SavedBackup{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SavedBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SavedBackup) ProtoMessage() {}
+
+func (x *SavedBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SavedBackup.ProtoReflect.Descriptor instead.
+func (*SavedBackup) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+}
+
+func (x *SavedBackup) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *SavedBackup) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *SavedBackup) GetForeign() bool {
+	if x != nil {
+		return x.Foreign
+	}
+	return false
+}
+
+type RestoreBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`     // whose backup it is
+	From          *Backup                `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`         // as of ListBackupsRequest
+	Snapshot      string                 `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // ID, or its beginning; empty: the newest
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`             // the volume that gets the files; empty: the same
+	Node          string                 `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`         // ID or name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreBackupRequest) Reset() {
+	*x = RestoreBackupRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreBackupRequest) ProtoMessage() {}
+
+func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreBackupRequest.ProtoReflect.Descriptor instead.
+func (*RestoreBackupRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+}
+
+func (x *RestoreBackupRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *RestoreBackupRequest) GetFrom() *Backup {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *RestoreBackupRequest) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *RestoreBackupRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *RestoreBackupRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+type RestoreBackupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Restored      *SavedBackup           `protobuf:"bytes,1,opt,name=restored,proto3" json:"restored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreBackupResponse) Reset() {
+	*x = RestoreBackupResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreBackupResponse) ProtoMessage() {}
+
+func (x *RestoreBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreBackupResponse.ProtoReflect.Descriptor instead.
+func (*RestoreBackupResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+}
+
+func (x *RestoreBackupResponse) GetRestored() *SavedBackup {
+	if x != nil {
+		return x.Restored
+	}
+	return nil
+}
+
 // VolumeWarning is something about a volume that needs attention.
 type VolumeWarning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -18422,6 +19388,7 @@ type VolumeWarning struct {
 	// stays: a replica can't leave its node. move: a move is held up. lost: the node no longer has the data.
 	// reader: a replica reads another copy than the one that is written. majority: one node has most members.
 	// earlier-rules: the service keeps the rules of an earlier version.
+	// standby: its standby is missing, too old, or can't take over. backup: its last backup has failed.
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Volume        string `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Service       string `protobuf:"bytes,3,opt,name=service,proto3" json:"service,omitempty"` // name
@@ -18435,7 +19402,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18447,7 +19414,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18460,7 +19427,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -18516,13 +19483,14 @@ type ListVolumesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Copies        bool                   `protobuf:"varint,1,opt,name=copies,proto3" json:"copies,omitempty"` // also list the copies
 	Drain         string                 `protobuf:"bytes,2,opt,name=drain,proto3" json:"drain,omitempty"`    // ID or name of a node: also tell what its drain would do
+	Safety        bool                   `protobuf:"varint,3,opt,name=safety,proto3" json:"safety,omitempty"` // also list the standbys and backups, as copies does
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18534,7 +19502,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18547,7 +19515,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -18564,6 +19532,13 @@ func (x *ListVolumesRequest) GetDrain() string {
 	return ""
 }
 
+func (x *ListVolumesRequest) GetSafety() bool {
+	if x != nil {
+		return x.Safety
+	}
+	return false
+}
+
 type ListVolumesResponse struct {
 	state         protoimpl.MessageState         `protogen:"open.v1"`
 	Copies        []*VolumeCopy                  `protobuf:"bytes,1,rep,name=copies,proto3" json:"copies,omitempty"` // by name, then node
@@ -18572,13 +19547,15 @@ type ListVolumesResponse struct {
 	Drained       []*ListVolumesResponse_Drained `protobuf:"bytes,4,rep,name=drained,proto3" json:"drained,omitempty"`
 	Tracked       bool                           `protobuf:"varint,5,opt,name=tracked,proto3" json:"tracked,omitempty"` // the managers keep track of volumes
 	Queued        []*ListVolumesResponse_Queued  `protobuf:"bytes,6,rep,name=queued,proto3" json:"queued,omitempty"`
+	Standbys      []*Standby                     `protobuf:"bytes,7,rep,name=standbys,proto3" json:"standbys,omitempty"`
+	Backups       []*BackupStatus                `protobuf:"bytes,8,rep,name=backups,proto3" json:"backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18590,7 +19567,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18603,7 +19580,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -18648,6 +19625,20 @@ func (x *ListVolumesResponse) GetQueued() []*ListVolumesResponse_Queued {
 	return nil
 }
 
+func (x *ListVolumesResponse) GetStandbys() []*Standby {
+	if x != nil {
+		return x.Standbys
+	}
+	return nil
+}
+
+func (x *ListVolumesResponse) GetBackups() []*BackupStatus {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
 type MoveVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // as of CreateServiceRequest
@@ -18656,13 +19647,14 @@ type MoveVolumeRequest struct {
 	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`                    // ID or name; empty: the node whose copy is in use
 	Cancel        bool                   `protobuf:"varint,5,opt,name=cancel,proto3" json:"cancel,omitempty"`               // end the volume's move instead
 	GiveUp        bool                   `protobuf:"varint,6,opt,name=give_up,json=giveUp,proto3" json:"give_up,omitempty"` // instead, forget the copy on from, which is down or removed
+	Failover      string                 `protobuf:"bytes,7,opt,name=failover,proto3" json:"failover,omitempty"`            // instead, start on the standby with this ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18674,7 +19666,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18687,7 +19679,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -18732,6 +19724,13 @@ func (x *MoveVolumeRequest) GetGiveUp() bool {
 	return false
 }
 
+func (x *MoveVolumeRequest) GetFailover() string {
+	if x != nil {
+		return x.Failover
+	}
+	return ""
+}
+
 type MoveVolumeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Move          *VolumeMove            `protobuf:"bytes,1,opt,name=move,proto3" json:"move,omitempty"`
@@ -18741,7 +19740,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18753,7 +19752,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18766,7 +19765,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -18783,17 +19782,18 @@ type SyncVolumesRequest struct {
 	Listed        bool                       `protobuf:"varint,3,opt,name=listed,proto3" json:"listed,omitempty"`  // volumes has all named volumes of the node
 	Volumes       []*VolumeCopy              `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // name, empty, mounted and created_ms
 	Steps         []*SyncVolumesRequest_Step `protobuf:"bytes,5,rep,name=steps,proto3" json:"steps,omitempty"`
-	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`       // answer when something has changed after index, or after half a second
-	Locate        []string                   `protobuf:"bytes,7,rep,name=locate,proto3" json:"locate,omitempty"`    // names of volumes whose copies are asked for
-	Needs         bool                       `protobuf:"varint,8,opt,name=needs,proto3" json:"needs,omitempty"`     // ask which of the node's volumes services need
-	Leaving       bool                       `protobuf:"varint,9,opt,name=leaving,proto3" json:"leaving,omitempty"` // with needs: ask what services would lose with the node
+	Wait          bool                       `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`         // answer when something has changed after index, or after half a second
+	Locate        []string                   `protobuf:"bytes,7,rep,name=locate,proto3" json:"locate,omitempty"`      // names of volumes whose copies are asked for
+	Needs         bool                       `protobuf:"varint,8,opt,name=needs,proto3" json:"needs,omitempty"`       // ask which of the node's volumes services need
+	Leaving       bool                       `protobuf:"varint,9,opt,name=leaving,proto3" json:"leaving,omitempty"`   // with needs: ask what services would lose with the node
+	Standbys      []*StandbyReport           `protobuf:"bytes,10,rep,name=standbys,proto3" json:"standbys,omitempty"` // that the node keeps
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18805,7 +19805,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18818,7 +19818,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -18884,6 +19884,13 @@ func (x *SyncVolumesRequest) GetLeaving() bool {
 	return false
 }
 
+func (x *SyncVolumesRequest) GetStandbys() []*StandbyReport {
+	if x != nil {
+		return x.Standbys
+	}
+	return nil
+}
+
 type SyncVolumesResponse struct {
 	state         protoimpl.MessageState       `protogen:"open.v1"`
 	Index         uint64                       `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`     // Raft index of this answer
@@ -18895,13 +19902,15 @@ type SyncVolumesResponse struct {
 	Needed        []string                     `protobuf:"bytes,7,rep,name=needed,proto3" json:"needed,omitempty"`                  // names
 	Fetches       []*SyncVolumesResponse_Image `protobuf:"bytes,8,rep,name=fetches,proto3" json:"fetches,omitempty"`                // for tasks that have no node yet. Move is the task's ID, also in the step that answers
 	AtStake       []string                     `protobuf:"bytes,9,rep,name=at_stake,json=atStake,proto3" json:"at_stake,omitempty"` // for leaving, like "the only running replica of service web"
+	Standbys      []*Standby                   `protobuf:"bytes,10,rep,name=standbys,proto3" json:"standbys,omitempty"`             // that the node has a part in. Their images have their ID as move
+	Era           string                       `protobuf:"bytes,11,opt,name=era,proto3" json:"era,omitempty"`                       // changes with the cluster, and with each recovery of its managers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18913,7 +19922,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18926,7 +19935,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -18992,6 +20001,20 @@ func (x *SyncVolumesResponse) GetAtStake() []string {
 	return nil
 }
 
+func (x *SyncVolumesResponse) GetStandbys() []*Standby {
+	if x != nil {
+		return x.Standbys
+	}
+	return nil
+}
+
+func (x *SyncVolumesResponse) GetEra() string {
+	if x != nil {
+		return x.Era
+	}
+	return ""
+}
+
 type RequestsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -19001,7 +20024,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19013,7 +20036,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19026,7 +20049,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -19045,7 +20068,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19057,7 +20080,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19070,7 +20093,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -19089,7 +20112,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19101,7 +20124,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19114,7 +20137,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -19137,7 +20160,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19149,7 +20172,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19162,7 +20185,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -19201,7 +20224,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19213,7 +20236,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19226,7 +20249,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 type FlowsResponse struct {
@@ -19240,7 +20263,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19252,7 +20275,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19265,7 +20288,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -19305,7 +20328,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19317,7 +20340,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19330,7 +20353,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *EvidenceRequest) GetWatch() bool {
@@ -19382,7 +20405,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19394,7 +20417,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19407,7 +20430,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *EvidenceResponse) GetConnections() []*SeenConnection {
@@ -19475,7 +20498,7 @@ type SeenEnds struct {
 
 func (x *SeenEnds) Reset() {
 	*x = SeenEnds{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19487,7 +20510,7 @@ func (x *SeenEnds) String() string {
 func (*SeenEnds) ProtoMessage() {}
 
 func (x *SeenEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19500,7 +20523,7 @@ func (x *SeenEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenEnds.ProtoReflect.Descriptor instead.
 func (*SeenEnds) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *SeenEnds) GetProtocol() string {
@@ -19622,7 +20645,7 @@ type SeenConnection struct {
 
 func (x *SeenConnection) Reset() {
 	*x = SeenConnection{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19634,7 +20657,7 @@ func (x *SeenConnection) String() string {
 func (*SeenConnection) ProtoMessage() {}
 
 func (x *SeenConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19647,7 +20670,7 @@ func (x *SeenConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenConnection.ProtoReflect.Descriptor instead.
 func (*SeenConnection) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *SeenConnection) GetEnds() *SeenEnds {
@@ -19736,7 +20759,7 @@ type SeenWay struct {
 
 func (x *SeenWay) Reset() {
 	*x = SeenWay{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19748,7 +20771,7 @@ func (x *SeenWay) String() string {
 func (*SeenWay) ProtoMessage() {}
 
 func (x *SeenWay) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19761,7 +20784,7 @@ func (x *SeenWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenWay.ProtoReflect.Descriptor instead.
 func (*SeenWay) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *SeenWay) GetLast() *SeenConnection {
@@ -19832,7 +20855,7 @@ type AttemptRequest struct {
 
 func (x *AttemptRequest) Reset() {
 	*x = AttemptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19844,7 +20867,7 @@ func (x *AttemptRequest) String() string {
 func (*AttemptRequest) ProtoMessage() {}
 
 func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19857,7 +20880,7 @@ func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRequest.ProtoReflect.Descriptor instead.
 func (*AttemptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *AttemptRequest) GetTask() string {
@@ -19946,7 +20969,7 @@ type AttemptResponse struct {
 
 func (x *AttemptResponse) Reset() {
 	*x = AttemptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19958,7 +20981,7 @@ func (x *AttemptResponse) String() string {
 func (*AttemptResponse) ProtoMessage() {}
 
 func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19971,7 +20994,7 @@ func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse.ProtoReflect.Descriptor instead.
 func (*AttemptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *AttemptResponse) GetResults() []*AttemptResponse_Result {
@@ -19997,7 +21020,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20009,7 +21032,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20022,7 +21045,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -20099,7 +21122,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20111,7 +21134,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20124,7 +21147,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -20235,7 +21258,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20247,7 +21270,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20260,7 +21283,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -20286,7 +21309,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20298,7 +21321,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20311,7 +21334,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -20335,7 +21358,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20347,7 +21370,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20360,7 +21383,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -20424,7 +21447,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20436,7 +21459,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20449,7 +21472,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -20579,7 +21602,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20591,7 +21614,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20604,7 +21627,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 type TasksResponse struct {
@@ -20616,7 +21639,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20628,7 +21651,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20641,7 +21664,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -20661,7 +21684,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20673,7 +21696,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20686,7 +21709,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -20714,7 +21737,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20726,7 +21749,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20739,7 +21762,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -20792,7 +21815,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20804,7 +21827,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20817,7 +21840,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -20948,7 +21971,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20960,7 +21983,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20973,7 +21996,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -20991,7 +22014,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21003,7 +22026,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21016,7 +22039,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 type RegistryLoginRequest struct {
@@ -21028,7 +22051,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21040,7 +22063,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21053,7 +22076,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -21071,7 +22094,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21083,7 +22106,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21096,7 +22119,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 type VolumeKeepRequest struct {
@@ -21108,7 +22131,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21120,7 +22143,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21133,7 +22156,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -21151,7 +22174,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21163,7 +22186,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21176,7 +22199,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 type StatsRequest struct {
@@ -21189,7 +22212,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21201,7 +22224,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21214,7 +22237,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -21243,7 +22266,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21255,7 +22278,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21268,7 +22291,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -21308,7 +22331,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21320,7 +22343,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21333,7 +22356,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -21354,7 +22377,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21366,7 +22389,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21379,7 +22402,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -21419,7 +22442,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21431,7 +22454,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21444,7 +22467,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -21543,7 +22566,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21555,7 +22578,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21568,7 +22591,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -21593,7 +22616,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21605,7 +22628,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21618,7 +22641,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 type ExecResponse struct {
@@ -21635,7 +22658,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21647,7 +22670,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21660,7 +22683,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -21733,7 +22756,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21745,7 +22768,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21758,7 +22781,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -21818,7 +22841,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21830,7 +22853,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21843,7 +22866,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -21907,7 +22930,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21919,7 +22942,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21932,7 +22955,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 func (x *CopySource) GetPath() string {
@@ -21970,7 +22993,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21982,7 +23005,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21995,7 +23018,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -22070,7 +23093,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22082,7 +23105,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22095,7 +23118,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -22189,7 +23212,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22201,7 +23224,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22214,7 +23237,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -22256,7 +23279,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22268,7 +23291,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22281,7 +23304,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -22309,7 +23332,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22321,7 +23344,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22334,7 +23357,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -22366,7 +23389,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22378,7 +23401,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22391,7 +23414,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 type PauseRequest struct {
@@ -22404,7 +23427,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22416,7 +23439,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22429,7 +23452,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -22454,7 +23477,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22466,7 +23489,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22479,7 +23502,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 type LimitRequest struct {
@@ -22492,7 +23515,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22504,7 +23527,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22517,7 +23540,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -22542,7 +23565,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22554,7 +23577,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22567,7 +23590,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 type ChangesRequest struct {
@@ -22579,7 +23602,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22591,7 +23614,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22604,7 +23627,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -22623,7 +23646,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22635,7 +23658,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22648,7 +23671,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -22667,7 +23690,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22679,7 +23702,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22692,7 +23715,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -22711,7 +23734,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22723,7 +23746,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22736,7 +23759,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -22760,7 +23783,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22772,7 +23795,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22785,7 +23808,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -22839,7 +23862,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22851,7 +23874,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22864,7 +23887,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -22884,7 +23907,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22896,7 +23919,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22909,7 +23932,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -22935,7 +23958,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22947,7 +23970,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22960,7 +23983,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -22979,7 +24002,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22991,7 +24014,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23004,7 +24027,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -23023,7 +24046,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23035,7 +24058,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23048,7 +24071,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -23066,7 +24089,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23078,7 +24101,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23091,7 +24114,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
 }
 
 type SaveSnapshotResponse struct {
@@ -23103,7 +24126,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23115,7 +24138,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23128,7 +24151,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -23156,7 +24179,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23168,7 +24191,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23181,7 +24204,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
 }
 
 func (x *Image) GetName() string {
@@ -23262,7 +24285,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23274,7 +24297,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23287,7 +24310,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
 }
 
 type ImageListResponse struct {
@@ -23300,7 +24323,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23312,7 +24335,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23325,7 +24348,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -23353,7 +24376,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23365,7 +24388,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23378,7 +24401,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -23415,7 +24438,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23427,7 +24450,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23440,7 +24463,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -23491,7 +24514,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23503,7 +24526,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23516,7 +24539,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -23557,7 +24580,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23569,7 +24592,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23582,7 +24605,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -23610,7 +24633,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23622,7 +24645,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23635,7 +24658,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -23672,7 +24695,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23684,7 +24707,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23697,7 +24720,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -23736,7 +24759,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23748,7 +24771,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23761,7 +24784,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -23811,7 +24834,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23823,7 +24846,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23836,7 +24859,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -23877,7 +24900,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23889,7 +24912,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23902,7 +24925,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -23931,7 +24954,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23943,7 +24966,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23956,7 +24979,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -23996,7 +25019,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24008,7 +25031,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24021,7 +25044,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -24041,7 +25064,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24053,7 +25076,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24066,7 +25089,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -24093,7 +25116,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24105,7 +25128,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24118,7 +25141,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -24144,7 +25167,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24156,7 +25179,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24169,7 +25192,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -24190,7 +25213,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24202,7 +25225,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24215,7 +25238,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -24240,7 +25263,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24252,7 +25275,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24265,7 +25288,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
 }
 
 type ImageSaveRequest struct {
@@ -24277,7 +25300,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24289,7 +25312,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24302,7 +25325,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -24321,7 +25344,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24333,7 +25356,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24346,7 +25369,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -24368,7 +25391,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24380,7 +25403,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24393,7 +25416,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -24437,7 +25460,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24449,7 +25472,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24462,7 +25485,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -24511,7 +25534,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24523,7 +25546,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24536,7 +25559,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -24572,13 +25595,14 @@ type Volume struct {
 	Driver        string                 `protobuf:"bytes,8,opt,name=driver,proto3" json:"driver,omitempty"`                                                                             // its plugin; empty: local
 	Global        bool                   `protobuf:"varint,9,opt,name=global,proto3" json:"global,omitempty"`                                                                            // its plugin says that all nodes share it
 	Needed        bool                   `protobuf:"varint,10,opt,name=needed,proto3" json:"needed,omitempty"`                                                                           // a service returns to it; set only if the request asks for needs
+	Size          *int64                 `protobuf:"varint,11,opt,name=size,proto3,oneof" json:"size,omitempty"`                                                                         // of its files, in bytes; only if the request asks for sizes, and it is known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24590,7 +25614,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24603,7 +25627,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
 }
 
 func (x *Volume) GetName() string {
@@ -24676,6 +25700,13 @@ func (x *Volume) GetNeeded() bool {
 	return false
 }
 
+func (x *Volume) GetSize() int64 {
+	if x != nil && x.Size != nil {
+		return *x.Size
+	}
+	return 0
+}
+
 type StatPathRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -24685,7 +25716,7 @@ type StatPathRequest struct {
 
 func (x *StatPathRequest) Reset() {
 	*x = StatPathRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24697,7 +25728,7 @@ func (x *StatPathRequest) String() string {
 func (*StatPathRequest) ProtoMessage() {}
 
 func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24710,7 +25741,7 @@ func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathRequest.ProtoReflect.Descriptor instead.
 func (*StatPathRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
 }
 
 func (x *StatPathRequest) GetPath() string {
@@ -24729,7 +25760,7 @@ type StatPathResponse struct {
 
 func (x *StatPathResponse) Reset() {
 	*x = StatPathResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24741,7 +25772,7 @@ func (x *StatPathResponse) String() string {
 func (*StatPathResponse) ProtoMessage() {}
 
 func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24754,7 +25785,7 @@ func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathResponse.ProtoReflect.Descriptor instead.
 func (*StatPathResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
 }
 
 func (x *StatPathResponse) GetKind() string {
@@ -24768,13 +25799,14 @@ type VolumeListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Needs         bool                   `protobuf:"varint,1,opt,name=needs,proto3" json:"needs,omitempty"`  // ask the managers which volumes services return to
 	Locate        []string               `protobuf:"bytes,2,rep,name=locate,proto3" json:"locate,omitempty"` // ask the managers which nodes have these volumes
+	Sizes         bool                   `protobuf:"varint,3,opt,name=sizes,proto3" json:"sizes,omitempty"`  // measure the volumes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24786,7 +25818,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24799,7 +25831,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -24816,6 +25848,13 @@ func (x *VolumeListRequest) GetLocate() []string {
 	return nil
 }
 
+func (x *VolumeListRequest) GetSizes() bool {
+	if x != nil {
+		return x.Sizes
+	}
+	return false
+}
+
 type VolumeListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -24829,7 +25868,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24841,7 +25880,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24854,7 +25893,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -24904,7 +25943,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24916,7 +25955,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24929,7 +25968,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -24969,7 +26008,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24981,7 +26020,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24994,7 +26033,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -25014,7 +26053,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25026,7 +26065,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25039,7 +26078,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -25064,7 +26103,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25076,7 +26115,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25089,7 +26128,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
 }
 
 type VolumeExportRequest struct {
@@ -25103,7 +26142,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25115,7 +26154,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25128,7 +26167,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -25165,7 +26204,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25177,7 +26216,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25190,7 +26229,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{370}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -25238,7 +26277,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25250,7 +26289,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25263,7 +26302,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{371}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -25288,7 +26327,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25300,7 +26339,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25313,7 +26352,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{372}
 }
 
 type VolumeReadRequest struct {
@@ -25321,15 +26360,17 @@ type VolumeReadRequest struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
 	Move          string                 `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"` // ID; in the first message, like name and final
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Final         bool                   `protobuf:"varint,4,opt,name=final,proto3" json:"final,omitempty"` // the replicas have stopped, and nothing may change the volume any more
-	Data          []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`    // of the list of files that the caller has
+	Final         bool                   `protobuf:"varint,4,opt,name=final,proto3" json:"final,omitempty"`                          // the replicas have stopped, and nothing may change the volume any more
+	Data          []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`                             // of the list of files that the caller has
+	CanFollow     bool                   `protobuf:"varint,6,opt,name=can_follow,json=canFollow,proto3" json:"can_follow,omitempty"` // the caller takes rounds without a list
+	Session       string                 `protobuf:"bytes,7,opt,name=session,proto3" json:"session,omitempty"`                       // of the last round, if the caller has all of it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25341,7 +26382,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25354,7 +26395,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{373}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -25392,17 +26433,33 @@ func (x *VolumeReadRequest) GetData() []byte {
 	return nil
 }
 
+func (x *VolumeReadRequest) GetCanFollow() bool {
+	if x != nil {
+		return x.CanFollow
+	}
+	return false
+}
+
+func (x *VolumeReadRequest) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
 type VolumeReadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Labels        map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the volume; in the first message
 	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`                                                                               // of the changes
+	Session       string                 `protobuf:"bytes,3,opt,name=session,proto3" json:"session,omitempty"`                                                                         // of this round; in the first message, like follows
+	Follows       bool                   `protobuf:"varint,4,opt,name=follows,proto3" json:"follows,omitempty"`                                                                        // this round needs no list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25414,7 +26471,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25427,7 +26484,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -25444,6 +26501,426 @@ func (x *VolumeReadResponse) GetData() []byte {
 	return nil
 }
 
+func (x *VolumeReadResponse) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
+func (x *VolumeReadResponse) GetFollows() bool {
+	if x != nil {
+		return x.Follows
+	}
+	return false
+}
+
+type StandbyReadRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Node      string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                            // ID, the caller's own
+	Standby   string                 `protobuf:"bytes,2,opt,name=standby,proto3" json:"standby,omitempty"`                      // ID; in the first message, like all but data
+	Session   string                 `protobuf:"bytes,3,opt,name=session,proto3" json:"session,omitempty"`                      // of the last call, if the caller has all of it
+	FinalMove string                 `protobuf:"bytes,4,opt,name=final_move,json=finalMove,proto3" json:"final_move,omitempty"` // ID of the move whose last round this is
+	Data      []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`                            // of the list of files that the caller has
+	// What the copy has. A source that was emptied or replaced since sends nothing.
+	Has           map[string]*StandbyContents `protobuf:"bytes,6,rep,name=has,proto3" json:"has,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	TakenNs       int64                       `protobuf:"varint,7,opt,name=taken_ns,json=takenNs,proto3" json:"taken_ns,omitempty"` // by the source's clock; 0: the source has got new files on purpose
+	WasRefused    bool                        `protobuf:"varint,8,opt,name=was_refused,json=wasRefused,proto3" json:"was_refused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyReadRequest) Reset() {
+	*x = StandbyReadRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyReadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyReadRequest) ProtoMessage() {}
+
+func (x *StandbyReadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyReadRequest.ProtoReflect.Descriptor instead.
+func (*StandbyReadRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{375}
+}
+
+func (x *StandbyReadRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *StandbyReadRequest) GetStandby() string {
+	if x != nil {
+		return x.Standby
+	}
+	return ""
+}
+
+func (x *StandbyReadRequest) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
+func (x *StandbyReadRequest) GetFinalMove() string {
+	if x != nil {
+		return x.FinalMove
+	}
+	return ""
+}
+
+func (x *StandbyReadRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *StandbyReadRequest) GetHas() map[string]*StandbyContents {
+	if x != nil {
+		return x.Has
+	}
+	return nil
+}
+
+func (x *StandbyReadRequest) GetTakenNs() int64 {
+	if x != nil {
+		return x.TakenNs
+	}
+	return 0
+}
+
+func (x *StandbyReadRequest) GetWasRefused() bool {
+	if x != nil {
+		return x.WasRefused
+	}
+	return false
+}
+
+type StandbyContents struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         int64                  `protobuf:"varint,1,opt,name=files,proto3" json:"files,omitempty"`
+	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Labels        map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of the volume
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyContents) Reset() {
+	*x = StandbyContents{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyContents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyContents) ProtoMessage() {}
+
+func (x *StandbyContents) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyContents.ProtoReflect.Descriptor instead.
+func (*StandbyContents) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{376}
+}
+
+func (x *StandbyContents) GetFiles() int64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+func (x *StandbyContents) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *StandbyContents) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// StandbyReadResponse is the beginning, a piece or the end of a round of one volume, or the outcome of the call.
+type StandbyReadResponse struct {
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Begins        string                       `protobuf:"bytes,1,opt,name=begins,proto3" json:"begins,omitempty"`    // name of the volume
+	Follows       bool                         `protobuf:"varint,2,opt,name=follows,proto3" json:"follows,omitempty"` // the round needs no list
+	Data          []byte                       `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	Ends          bool                         `protobuf:"varint,4,opt,name=ends,proto3" json:"ends,omitempty"`
+	Still         bool                         `protobuf:"varint,5,opt,name=still,proto3" json:"still,omitempty"` // with ends: the round has no change
+	Outcome       *StandbyReadResponse_Outcome `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyReadResponse) Reset() {
+	*x = StandbyReadResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyReadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyReadResponse) ProtoMessage() {}
+
+func (x *StandbyReadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyReadResponse.ProtoReflect.Descriptor instead.
+func (*StandbyReadResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377}
+}
+
+func (x *StandbyReadResponse) GetBegins() string {
+	if x != nil {
+		return x.Begins
+	}
+	return ""
+}
+
+func (x *StandbyReadResponse) GetFollows() bool {
+	if x != nil {
+		return x.Follows
+	}
+	return false
+}
+
+func (x *StandbyReadResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *StandbyReadResponse) GetEnds() bool {
+	if x != nil {
+		return x.Ends
+	}
+	return false
+}
+
+func (x *StandbyReadResponse) GetStill() bool {
+	if x != nil {
+		return x.Still
+	}
+	return false
+}
+
+func (x *StandbyReadResponse) GetOutcome() *StandbyReadResponse_Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return nil
+}
+
+type ResticRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Action        string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"` // check, create, save, list or restore
+	Repository    string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"`
+	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	Volume        string                 `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`     // empty: the managers' state, which only list takes
+	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`   // ID
+	Keep          string                 `protobuf:"bytes,6,opt,name=keep,proto3" json:"keep,omitempty"`         // for save
+	Snapshot      string                 `protobuf:"bytes,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // for restore, like to
+	To            string                 `protobuf:"bytes,8,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResticRequest) Reset() {
+	*x = ResticRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResticRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResticRequest) ProtoMessage() {}
+
+func (x *ResticRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResticRequest.ProtoReflect.Descriptor instead.
+func (*ResticRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378}
+}
+
+func (x *ResticRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *ResticRequest) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *ResticRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *ResticRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *ResticRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ResticRequest) GetKeep() string {
+	if x != nil {
+		return x.Keep
+	}
+	return ""
+}
+
+func (x *ResticRequest) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *ResticRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type ResticResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RepositoryId  string                 `protobuf:"bytes,1,opt,name=repository_id,json=repositoryId,proto3" json:"repository_id,omitempty"` // after check and create
+	Backups       []*SavedBackup         `protobuf:"bytes,2,rep,name=backups,proto3" json:"backups,omitempty"`                               // the list, or the one that was saved or restored
+	Unforgotten   string                 `protobuf:"bytes,3,opt,name=unforgotten,proto3" json:"unforgotten,omitempty"`                       // after save: why old backups couldn't be removed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResticResponse) Reset() {
+	*x = ResticResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResticResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResticResponse) ProtoMessage() {}
+
+func (x *ResticResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResticResponse.ProtoReflect.Descriptor instead.
+func (*ResticResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{379}
+}
+
+func (x *ResticResponse) GetRepositoryId() string {
+	if x != nil {
+		return x.RepositoryId
+	}
+	return ""
+}
+
+func (x *ResticResponse) GetBackups() []*SavedBackup {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+func (x *ResticResponse) GetUnforgotten() string {
+	if x != nil {
+		return x.Unforgotten
+	}
+	return ""
+}
+
 // RestoreSnapshot makes the cluster of a snapshot, with this node as its manager.
 type RestoreSnapshotRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -25456,7 +26933,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25468,7 +26945,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25481,7 +26958,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{380}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -25515,7 +26992,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25527,7 +27004,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25540,7 +27017,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{381}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -25558,7 +27035,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25570,7 +27047,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25583,7 +27060,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{382}
 }
 
 type InfoRequest struct {
@@ -25594,7 +27071,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25606,7 +27083,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25619,7 +27096,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{383}
 }
 
 type InfoResponse struct {
@@ -25661,7 +27138,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25673,7 +27150,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25686,7 +27163,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{384}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -25913,7 +27390,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25925,7 +27402,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25938,7 +27415,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{385}
 }
 
 func (x *Machine) GetSystem() string {
@@ -25999,7 +27476,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26011,7 +27488,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26024,7 +27501,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{386}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -26133,7 +27610,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26145,7 +27622,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26158,7 +27635,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{387}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -26228,7 +27705,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26240,7 +27717,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26253,7 +27730,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{388}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -26330,7 +27807,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26342,7 +27819,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26355,7 +27832,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{370}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{389}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -26390,7 +27867,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26402,7 +27879,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26415,7 +27892,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{371}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{390}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -26440,7 +27917,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26452,7 +27929,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26465,7 +27942,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{372}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{391}
 }
 
 type DoctorRequest struct {
@@ -26476,7 +27953,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26488,7 +27965,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26501,7 +27978,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{373}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{392}
 }
 
 type DoctorResponse struct {
@@ -26514,7 +27991,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26526,7 +28003,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26539,7 +28016,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -26568,7 +28045,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26580,7 +28057,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26593,7 +28070,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{375}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{394}
 }
 
 func (x *MeshNode) GetKey() []byte {
@@ -26634,7 +28111,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26646,7 +28123,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26659,7 +28136,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{376}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{395}
 }
 
 func (x *Way) GetNode() string {
@@ -26727,7 +28204,7 @@ type EnableMeshRequest struct {
 
 func (x *EnableMeshRequest) Reset() {
 	*x = EnableMeshRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26739,7 +28216,7 @@ func (x *EnableMeshRequest) String() string {
 func (*EnableMeshRequest) ProtoMessage() {}
 
 func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26752,7 +28229,7 @@ func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
 func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{396}
 }
 
 func (x *EnableMeshRequest) GetLook() bool {
@@ -26771,7 +28248,7 @@ type EnableMeshResponse struct {
 
 func (x *EnableMeshResponse) Reset() {
 	*x = EnableMeshResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26783,7 +28260,7 @@ func (x *EnableMeshResponse) String() string {
 func (*EnableMeshResponse) ProtoMessage() {}
 
 func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26796,7 +28273,7 @@ func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{397}
 }
 
 func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
@@ -26817,7 +28294,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26829,7 +28306,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26870,7 +28347,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26882,7 +28359,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26927,7 +28404,7 @@ type Runs_Run struct {
 
 func (x *Runs_Run) Reset() {
 	*x = Runs_Run{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26939,7 +28416,7 @@ func (x *Runs_Run) String() string {
 func (*Runs_Run) ProtoMessage() {}
 
 func (x *Runs_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26952,7 +28429,7 @@ func (x *Runs_Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runs_Run.ProtoReflect.Descriptor instead.
 func (*Runs_Run) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{21, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{23, 0}
 }
 
 func (x *Runs_Run) GetRevision() uint64 {
@@ -27021,7 +28498,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27033,7 +28510,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27046,7 +28523,7 @@ func (x *Outside_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outside_Server.ProtoReflect.Descriptor instead.
 func (*Outside_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24, 0}
 }
 
 func (x *Outside_Server) GetBackend() string {
@@ -27116,7 +28593,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[416]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27128,7 +28605,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[416]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27141,7 +28618,7 @@ func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outside_StandIn.ProtoReflect.Descriptor instead.
 func (*Outside_StandIn) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24, 1}
 }
 
 func (x *Outside_StandIn) GetNetwork() string {
@@ -27168,7 +28645,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27180,7 +28657,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27193,7 +28670,7 @@ func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outside_FailedLookup.ProtoReflect.Descriptor instead.
 func (*Outside_FailedLookup) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{22, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{24, 2}
 }
 
 func (x *Outside_FailedLookup) GetBackend() string {
@@ -27222,7 +28699,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27234,7 +28711,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27247,7 +28724,7 @@ func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProxyCertificatesResponse_Host.ProtoReflect.Descriptor instead.
 func (*ProxyCertificatesResponse_Host) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{41, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43, 0}
 }
 
 func (x *ProxyCertificatesResponse_Host) GetName() string {
@@ -27289,7 +28766,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27301,7 +28778,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27314,7 +28791,7 @@ func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use ProxyChallengesResponse_Challenge.ProtoReflect.Descriptor instead.
 func (*ProxyChallengesResponse_Challenge) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{43, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{45, 0}
 }
 
 func (x *ProxyChallengesResponse_Challenge) GetHost() string {
@@ -27348,7 +28825,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27360,7 +28837,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27373,7 +28850,7 @@ func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameScope_Private.ProtoReflect.Descriptor instead.
 func (*NameScope_Private) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{52, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{54, 0}
 }
 
 func (x *NameScope_Private) GetNetwork() string {
@@ -27400,7 +28877,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27412,7 +28889,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27425,7 +28902,7 @@ func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddressStatus_Obstacle.ProtoReflect.Descriptor instead.
 func (*AddressStatus_Obstacle) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{126, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{128, 0}
 }
 
 func (x *AddressStatus_Obstacle) GetNode() string {
@@ -27454,7 +28931,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27466,7 +28943,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27479,7 +28956,7 @@ func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCAResponse_Root.ProtoReflect.Descriptor instead.
 func (*ShowCAResponse_Root) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{205, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{207, 0}
 }
 
 func (x *ShowCAResponse_Root) GetCertificate() []byte {
@@ -27522,7 +28999,7 @@ type CheckChangesResponse_Result struct {
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27534,7 +29011,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27547,7 +29024,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -27588,7 +29065,7 @@ type AssignmentsResponse_Dismissal struct {
 
 func (x *AssignmentsResponse_Dismissal) Reset() {
 	*x = AssignmentsResponse_Dismissal{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27600,7 +29077,7 @@ func (x *AssignmentsResponse_Dismissal) String() string {
 func (*AssignmentsResponse_Dismissal) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27613,7 +29090,7 @@ func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Dismissal.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Dismissal) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 0}
 }
 
 func (x *AssignmentsResponse_Dismissal) GetTask() string {
@@ -27640,7 +29117,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27652,7 +29129,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27665,7 +29142,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 1}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -27693,7 +29170,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27705,7 +29182,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[431]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27718,7 +29195,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238, 6}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 6}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -27760,7 +29237,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27772,7 +29249,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[433]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27785,7 +29262,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -27865,7 +29342,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27877,7 +29354,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27890,7 +29367,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -27944,7 +29421,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27956,7 +29433,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[435]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27969,7 +29446,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -28021,7 +29498,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28033,7 +29510,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[436]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28046,7 +29523,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -28095,7 +29572,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[456]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28107,7 +29584,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[437]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[456]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28120,7 +29597,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -28150,7 +29627,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[457]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28162,7 +29639,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[438]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[457]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28175,7 +29652,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -28221,7 +29698,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[458]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28233,7 +29710,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[458]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28246,7 +29723,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -28313,7 +29790,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[459]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28325,7 +29802,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[440]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[459]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28338,7 +29815,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -28387,7 +29864,7 @@ type AttemptResponse_Result struct {
 
 func (x *AttemptResponse_Result) Reset() {
 	*x = AttemptResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[461]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28399,7 +29876,7 @@ func (x *AttemptResponse_Result) String() string {
 func (*AttemptResponse_Result) ProtoMessage() {}
 
 func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[461]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28412,7 +29889,7 @@ func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse_Result.ProtoReflect.Descriptor instead.
 func (*AttemptResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285, 0}
 }
 
 func (x *AttemptResponse_Result) GetNumber() uint32 {
@@ -28450,7 +29927,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28462,7 +29939,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28475,7 +29952,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -28532,7 +30009,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28544,7 +30021,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[444]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28557,7 +30034,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -28621,7 +30098,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[465]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28633,7 +30110,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[446]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[465]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28646,7 +30123,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -28831,7 +30308,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[447]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[466]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28843,7 +30320,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[447]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[466]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28856,7 +30333,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -28900,7 +30377,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[448]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[467]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28912,7 +30389,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[448]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[467]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28925,7 +30402,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -28974,7 +30451,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[469]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28986,7 +30463,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[469]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28999,7 +30476,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -29036,7 +30513,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[470]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29048,7 +30525,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[470]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29061,7 +30538,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -29122,7 +30599,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[471]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29134,7 +30611,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[471]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29147,7 +30624,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -29265,7 +30742,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[472]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29277,7 +30754,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[472]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29290,7 +30767,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -29322,7 +30799,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[473]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29334,7 +30811,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[473]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29347,7 +30824,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -29409,7 +30886,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[474]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29421,7 +30898,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[474]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29434,7 +30911,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -29451,6 +30928,98 @@ func (x *ChangesResponse_Change) GetKind() ChangesResponse_Kind {
 	return ChangesResponse_MODIFIED
 }
 
+type StandbyReadResponse_Outcome struct {
+	state         protoimpl.MessageState      `protogen:"open.v1"`
+	Session       string                      `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	TakenNs       int64                       `protobuf:"varint,2,opt,name=taken_ns,json=takenNs,proto3" json:"taken_ns,omitempty"` // the moment that the rounds lead to, by the source's clock; 0: they lead to none
+	AfterMs       int64                       `protobuf:"varint,3,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"` // how long after the beginning of the call that was
+	Has           map[string]*StandbyContents `protobuf:"bytes,4,rep,name=has,proto3" json:"has,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Trouble       string                      `protobuf:"bytes,5,opt,name=trouble,proto3" json:"trouble,omitempty"` // why there is no moment
+	Refused       bool                        `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
+	PauseUs       int64                       `protobuf:"varint,7,opt,name=pause_us,json=pauseUs,proto3" json:"pause_us,omitempty"` // the longest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyReadResponse_Outcome) Reset() {
+	*x = StandbyReadResponse_Outcome{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[483]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyReadResponse_Outcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyReadResponse_Outcome) ProtoMessage() {}
+
+func (x *StandbyReadResponse_Outcome) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[483]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyReadResponse_Outcome.ProtoReflect.Descriptor instead.
+func (*StandbyReadResponse_Outcome) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377, 0}
+}
+
+func (x *StandbyReadResponse_Outcome) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
+}
+
+func (x *StandbyReadResponse_Outcome) GetTakenNs() int64 {
+	if x != nil {
+		return x.TakenNs
+	}
+	return 0
+}
+
+func (x *StandbyReadResponse_Outcome) GetAfterMs() int64 {
+	if x != nil {
+		return x.AfterMs
+	}
+	return 0
+}
+
+func (x *StandbyReadResponse_Outcome) GetHas() map[string]*StandbyContents {
+	if x != nil {
+		return x.Has
+	}
+	return nil
+}
+
+func (x *StandbyReadResponse_Outcome) GetTrouble() string {
+	if x != nil {
+		return x.Trouble
+	}
+	return ""
+}
+
+func (x *StandbyReadResponse_Outcome) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *StandbyReadResponse_Outcome) GetPauseUs() int64 {
+	if x != nil {
+		return x.PauseUs
+	}
+	return 0
+}
+
 type DoctorResponse_Check struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -29465,7 +31034,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[485]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29477,7 +31046,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[485]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29490,7 +31059,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -29550,7 +31119,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[486]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29562,7 +31131,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[486]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29575,7 +31144,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -29637,7 +31206,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[464]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[487]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29649,7 +31218,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[464]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[487]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29662,7 +31231,7 @@ func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{397, 0}
 }
 
 func (x *EnableMeshResponse_Outside) GetNode() string {
@@ -29974,7 +31543,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bfloating\x18\a \x01(\tR\bfloating\x12\x1f\n" +
 	"\vrange_start\x18\b \x01(\rR\n" +
 	"rangeStart\x12\x1b\n" +
-	"\trange_end\x18\t \x01(\rR\brangeEnd\"\xa4\f\n" +
+	"\trange_end\x18\t \x01(\rR\brangeEnd\"\xd9\f\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06labels\x18\x02 \x03(\v2!.shoal.v1.ServiceSpec.LabelsEntryR\x06labels\x12\x1a\n" +
@@ -30019,10 +31588,24 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10schedule_overlap\x18\xac\x01 \x01(\tR\x0fscheduleOverlap\x12(\n" +
 	"\x0fschedule_missed\x18\xad\x01 \x01(\tR\x0escheduleMissed\x12(\n" +
 	"\x0fschedule_paused\x18\xae\x01 \x01(\bR\x0eschedulePaused\x12\"\n" +
-	"\fshares_files\x18\xc8\x01 \x01(\bR\vsharesFiles\x1a9\n" +
+	"\fshares_files\x18\xc8\x01 \x01(\bR\vsharesFiles\x123\n" +
+	"\avolumes\x18\xc9\x01 \x03(\v2\x18.shoal.v1.VolumeSettingsR\avolumes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\x01\n" +
+	"\x0eVolumeSettings\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"standby_ms\x18\x02 \x01(\x03R\tstandbyMs\x12#\n" +
+	"\rauto_failover\x18\x03 \x01(\bR\fautoFailover\x12(\n" +
+	"\x06backup\x18\x04 \x01(\v2\x10.shoal.v1.BackupR\x06backup\"p\n" +
+	"\x06Backup\x12\x1a\n" +
+	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x02 \x01(\tR\n" +
+	"repository\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\tR\x06secret\x12\x12\n" +
+	"\x04keep\x18\x04 \x01(\tR\x04keep\"\xc8\x02\n" +
 	"\x04Runs\x12\x1b\n" +
 	"\tpassed_ms\x18\x01 \x01(\x03R\bpassedMs\x12\x1d\n" +
 	"\n" +
@@ -31417,7 +33000,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	" \x01(\bR\x04home\x12\x1a\n" +
 	"\bimported\x18\v \x01(\bR\bimported\x12\x12\n" +
 	"\x04away\x18\f \x01(\tR\x04away\x12\x18\n" +
-	"\awriting\x18\x0e \x03(\tR\awritingJ\x04\b\r\x10\x0e\"\x8c\x03\n" +
+	"\awriting\x18\x0e \x03(\tR\awritingJ\x04\b\r\x10\x0e\"\xfb\x03\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -31437,7 +33020,73 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vtotal_bytes\x18\r \x01(\x03R\n" +
 	"totalBytes\x12\x1b\n" +
 	"\twaits_for\x18\x0e \x01(\tR\bwaitsFor\x12\x18\n" +
-	"\astalled\x18\x0f \x01(\bR\astalled\"\xab\x01\n" +
+	"\astalled\x18\x0f \x01(\bR\astalled\x12\x18\n" +
+	"\astandby\x18\x10 \x01(\tR\astandby\x12\x1a\n" +
+	"\bfailover\x18\x11 \x01(\bR\bfailover\x12\x1b\n" +
+	"\tfrom_down\x18\x12 \x01(\bR\bfromDown\x12\x1a\n" +
+	"\blossless\x18\x13 \x01(\bR\blossless\"\xbf\x02\n" +
+	"\aStandby\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\avolumes\x18\x02 \x03(\tR\avolumes\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x1b\n" +
+	"\tfrom_name\x18\x05 \x01(\tR\bfromName\x12\x17\n" +
+	"\ato_name\x18\x06 \x01(\tR\x06toName\x12\x14\n" +
+	"\x05ready\x18\a \x01(\bR\x05ready\x12\x19\n" +
+	"\bevery_ms\x18\b \x01(\x03R\aeveryMs\x12\x18\n" +
+	"\arenewed\x18\t \x01(\x04R\arenewed\x12/\n" +
+	"\x06report\x18\n" +
+	" \x01(\v2\x17.shoal.v1.StandbyReportR\x06report\x12\x1b\n" +
+	"\tfrom_away\x18\v \x01(\tR\bfromAway\x12\x17\n" +
+	"\ato_away\x18\f \x01(\tR\x06toAway\"\xc0\x02\n" +
+	"\rStandbyReport\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x18\n" +
+	"\atrouble\x18\x03 \x01(\tR\atrouble\x12\x18\n" +
+	"\arefused\x18\x04 \x01(\bR\arefused\x12\x1d\n" +
+	"\n" +
+	"cant_store\x18\x05 \x01(\bR\tcantStore\x12!\n" +
+	"\fcopied_bytes\x18\x06 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\a \x01(\x03R\n" +
+	"totalBytes\x12(\n" +
+	"\x10longest_pause_us\x18\b \x01(\x03R\x0elongestPauseUs\x12\x1d\n" +
+	"\n" +
+	"sent_bytes\x18\t \x01(\x03R\tsentBytes\x12\x18\n" +
+	"\arenewed\x18\n" +
+	" \x01(\x04R\arenewedB\t\n" +
+	"\a_age_ms\"\xd6\x01\n" +
+	"\fBackupStatus\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12(\n" +
+	"\x06backup\x18\x02 \x01(\v2\x10.shoal.v1.BackupR\x06backup\x12\x19\n" +
+	"\bsaved_ms\x18\x03 \x01(\x03R\asavedMs\x12\x1a\n" +
+	"\bsnapshot\x18\x04 \x01(\tR\bsnapshot\x12\x18\n" +
+	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1a\n" +
+	"\banswered\x18\x06 \x01(\x05R\banswered\x12\x17\n" +
+	"\anext_ms\x18\a \x01(\x03R\x06nextMs\"D\n" +
+	"\x18SetManagersBackupRequest\x12(\n" +
+	"\x06backup\x18\x01 \x01(\v2\x10.shoal.v1.BackupR\x06backup\"\x1b\n" +
+	"\x19SetManagersBackupResponse\"*\n" +
+	"\x10RunBackupRequest\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\")\n" +
+	"\x11RunBackupResponse\x12\x14\n" +
+	"\x05asked\x18\x01 \x01(\x05R\x05asked\"R\n" +
+	"\x12ListBackupsRequest\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12$\n" +
+	"\x04from\x18\x02 \x01(\v2\x10.shoal.v1.BackupR\x04from\"F\n" +
+	"\x13ListBackupsResponse\x12/\n" +
+	"\abackups\x18\x01 \x03(\v2\x15.shoal.v1.SavedBackupR\abackups\"P\n" +
+	"\vSavedBackup\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x18\n" +
+	"\aforeign\x18\x03 \x01(\bR\aforeign\"\x94\x01\n" +
+	"\x14RestoreBackupRequest\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12$\n" +
+	"\x04from\x18\x02 \x01(\v2\x10.shoal.v1.BackupR\x04from\x12\x1a\n" +
+	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x12\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\"J\n" +
+	"\x15RestoreBackupResponse\x121\n" +
+	"\brestored\x18\x01 \x01(\v2\x15.shoal.v1.SavedBackupR\brestored\"\xab\x01\n" +
 	"\rVolumeWarning\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x18\n" +
@@ -31445,17 +33094,20 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x12\n" +
 	"\x04hint\x18\x06 \x01(\tR\x04hint\x12\x12\n" +
-	"\x04slot\x18\a \x01(\x05R\x04slot\"B\n" +
+	"\x04slot\x18\a \x01(\x05R\x04slot\"Z\n" +
 	"\x12ListVolumesRequest\x12\x16\n" +
 	"\x06copies\x18\x01 \x01(\bR\x06copies\x12\x14\n" +
-	"\x05drain\x18\x02 \x01(\tR\x05drain\"\xdc\x04\n" +
+	"\x05drain\x18\x02 \x01(\tR\x05drain\x12\x16\n" +
+	"\x06safety\x18\x03 \x01(\bR\x06safety\"\xbd\x05\n" +
 	"\x13ListVolumesResponse\x12,\n" +
 	"\x06copies\x18\x01 \x03(\v2\x14.shoal.v1.VolumeCopyR\x06copies\x12*\n" +
 	"\x05moves\x18\x02 \x03(\v2\x14.shoal.v1.VolumeMoveR\x05moves\x123\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x17.shoal.v1.VolumeWarningR\bwarnings\x12?\n" +
 	"\adrained\x18\x04 \x03(\v2%.shoal.v1.ListVolumesResponse.DrainedR\adrained\x12\x18\n" +
 	"\atracked\x18\x05 \x01(\bR\atracked\x12<\n" +
-	"\x06queued\x18\x06 \x03(\v2$.shoal.v1.ListVolumesResponse.QueuedR\x06queued\x1a\x96\x01\n" +
+	"\x06queued\x18\x06 \x03(\v2$.shoal.v1.ListVolumesResponse.QueuedR\x06queued\x12-\n" +
+	"\bstandbys\x18\a \x03(\v2\x11.shoal.v1.StandbyR\bstandbys\x120\n" +
+	"\abackups\x18\b \x03(\v2\x16.shoal.v1.BackupStatusR\abackups\x1a\x96\x01\n" +
 	"\x06Queued\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1a\n" +
 	"\breplicas\x18\x02 \x01(\x05R\breplicas\x12\x1b\n" +
@@ -31468,16 +33120,17 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x18\n" +
 	"\aoutcome\x18\x04 \x01(\tR\aoutcome\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"\x8c\x01\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\xa8\x01\n" +
 	"\x11MoveVolumeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\tR\x02to\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
 	"\x06cancel\x18\x05 \x01(\bR\x06cancel\x12\x17\n" +
-	"\agive_up\x18\x06 \x01(\bR\x06giveUp\">\n" +
+	"\agive_up\x18\x06 \x01(\bR\x06giveUp\x12\x1a\n" +
+	"\bfailover\x18\a \x01(\tR\bfailover\">\n" +
 	"\x12MoveVolumeResponse\x12(\n" +
-	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\xae\x03\n" +
+	"\x04move\x18\x01 \x01(\v2\x14.shoal.v1.VolumeMoveR\x04move\"\xe3\x03\n" +
 	"\x12SyncVolumesRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
@@ -31487,14 +33140,16 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04wait\x18\x06 \x01(\bR\x04wait\x12\x16\n" +
 	"\x06locate\x18\a \x03(\tR\x06locate\x12\x14\n" +
 	"\x05needs\x18\b \x01(\bR\x05needs\x12\x18\n" +
-	"\aleaving\x18\t \x01(\bR\aleaving\x1a\x90\x01\n" +
+	"\aleaving\x18\t \x01(\bR\aleaving\x123\n" +
+	"\bstandbys\x18\n" +
+	" \x03(\v2\x17.shoal.v1.StandbyReportR\bstandbys\x1a\x90\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04move\x18\x01 \x01(\tR\x04move\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
 	"\fcopied_bytes\x18\x04 \x01(\x03R\vcopiedBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
-	"totalBytes\"\xa8\x04\n" +
+	"totalBytes\"\xe9\x04\n" +
 	"\x13SyncVolumesResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\x04R\achanged\x12*\n" +
@@ -31504,7 +33159,10 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\alocated\x18\x06 \x03(\v2\x14.shoal.v1.VolumeCopyR\alocated\x12\x16\n" +
 	"\x06needed\x18\a \x03(\tR\x06needed\x12=\n" +
 	"\afetches\x18\b \x03(\v2#.shoal.v1.SyncVolumesResponse.ImageR\afetches\x12\x19\n" +
-	"\bat_stake\x18\t \x03(\tR\aatStake\x1a/\n" +
+	"\bat_stake\x18\t \x03(\tR\aatStake\x12-\n" +
+	"\bstandbys\x18\n" +
+	" \x03(\v2\x11.shoal.v1.StandbyR\bstandbys\x12\x10\n" +
+	"\x03era\x18\v \x01(\tR\x03era\x1a/\n" +
 	"\x05Guard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04idle\x18\x02 \x01(\bR\x04idle\x1ah\n" +
@@ -32041,7 +33699,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"media_type\x18\x01 \x01(\tR\tmediaType\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xb2\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xd4\x03\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1c.shoal.v1.Volume.LabelsEntryR\x06labels\x12\x1d\n" +
@@ -32054,20 +33712,23 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06driver\x18\b \x01(\tR\x06driver\x12\x16\n" +
 	"\x06global\x18\t \x01(\bR\x06global\x12\x16\n" +
 	"\x06needed\x18\n" +
-	" \x01(\bR\x06needed\x1a9\n" +
+	" \x01(\bR\x06needed\x12\x17\n" +
+	"\x04size\x18\v \x01(\x03H\x00R\x04size\x88\x01\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"%\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
+	"\x05_size\"%\n" +
 	"\x0fStatPathRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\"&\n" +
 	"\x10StatPathResponse\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\"A\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\"W\n" +
 	"\x11VolumeListRequest\x12\x14\n" +
 	"\x05needs\x18\x01 \x01(\bR\x05needs\x12\x16\n" +
-	"\x06locate\x18\x02 \x03(\tR\x06locate\"\xc0\x01\n" +
+	"\x06locate\x18\x02 \x03(\tR\x06locate\x12\x14\n" +
+	"\x05sizes\x18\x03 \x01(\bR\x05sizes\"\xc0\x01\n" +
 	"\x12VolumeListResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\avolumes\x18\x02 \x03(\v2\x10.shoal.v1.VolumeR\avolumes\x12\x1a\n" +
@@ -32107,19 +33768,78 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x13VolumeImportRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x16\n" +
-	"\x14VolumeImportResponse\"y\n" +
+	"\x14VolumeImportResponse\"\xb2\x01\n" +
 	"\x11VolumeReadRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04move\x18\x02 \x01(\tR\x04move\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
 	"\x05final\x18\x04 \x01(\bR\x05final\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\xa5\x01\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\x12\x1d\n" +
+	"\n" +
+	"can_follow\x18\x06 \x01(\bR\tcanFollow\x12\x18\n" +
+	"\asession\x18\a \x01(\tR\asession\"\xd9\x01\n" +
 	"\x12VolumeReadResponse\x12@\n" +
 	"\x06labels\x18\x01 \x03(\v2(.shoal.v1.VolumeReadResponse.LabelsEntryR\x06labels\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\x1a9\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x18\n" +
+	"\asession\x18\x03 \x01(\tR\asession\x12\x18\n" +
+	"\afollows\x18\x04 \x01(\bR\afollows\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"q\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x02\n" +
+	"\x12StandbyReadRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\astandby\x18\x02 \x01(\tR\astandby\x12\x18\n" +
+	"\asession\x18\x03 \x01(\tR\asession\x12\x1d\n" +
+	"\n" +
+	"final_move\x18\x04 \x01(\tR\tfinalMove\x12\x12\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\x127\n" +
+	"\x03has\x18\x06 \x03(\v2%.shoal.v1.StandbyReadRequest.HasEntryR\x03has\x12\x19\n" +
+	"\btaken_ns\x18\a \x01(\x03R\atakenNs\x12\x1f\n" +
+	"\vwas_refused\x18\b \x01(\bR\n" +
+	"wasRefused\x1aQ\n" +
+	"\bHasEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.shoal.v1.StandbyContentsR\x05value:\x028\x01\"\xb7\x01\n" +
+	"\x0fStandbyContents\x12\x14\n" +
+	"\x05files\x18\x01 \x01(\x03R\x05files\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12=\n" +
+	"\x06labels\x18\x03 \x03(\v2%.shoal.v1.StandbyContents.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x04\n" +
+	"\x13StandbyReadResponse\x12\x16\n" +
+	"\x06begins\x18\x01 \x01(\tR\x06begins\x12\x18\n" +
+	"\afollows\x18\x02 \x01(\bR\afollows\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x12\n" +
+	"\x04ends\x18\x04 \x01(\bR\x04ends\x12\x14\n" +
+	"\x05still\x18\x05 \x01(\bR\x05still\x12?\n" +
+	"\aoutcome\x18\x06 \x01(\v2%.shoal.v1.StandbyReadResponse.OutcomeR\aoutcome\x1a\xbd\x02\n" +
+	"\aOutcome\x12\x18\n" +
+	"\asession\x18\x01 \x01(\tR\asession\x12\x19\n" +
+	"\btaken_ns\x18\x02 \x01(\x03R\atakenNs\x12\x19\n" +
+	"\bafter_ms\x18\x03 \x01(\x03R\aafterMs\x12@\n" +
+	"\x03has\x18\x04 \x03(\v2..shoal.v1.StandbyReadResponse.Outcome.HasEntryR\x03has\x12\x18\n" +
+	"\atrouble\x18\x05 \x01(\tR\atrouble\x12\x18\n" +
+	"\arefused\x18\x06 \x01(\bR\arefused\x12\x19\n" +
+	"\bpause_us\x18\a \x01(\x03R\apauseUs\x1aQ\n" +
+	"\bHasEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.shoal.v1.StandbyContentsR\x05value:\x028\x01\"\xd1\x01\n" +
+	"\rResticRequest\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x02 \x01(\tR\n" +
+	"repository\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\fR\x06secret\x12\x16\n" +
+	"\x06volume\x18\x04 \x01(\tR\x06volume\x12\x18\n" +
+	"\acluster\x18\x05 \x01(\tR\acluster\x12\x12\n" +
+	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x1a\n" +
+	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x0e\n" +
+	"\x02to\x18\b \x01(\tR\x02to\"\x88\x01\n" +
+	"\x0eResticResponse\x12#\n" +
+	"\rrepository_id\x18\x01 \x01(\tR\frepositoryId\x12/\n" +
+	"\abackups\x18\x02 \x03(\v2\x15.shoal.v1.SavedBackupR\abackups\x12 \n" +
+	"\vunforgotten\x18\x03 \x01(\tR\vunforgotten\"q\n" +
 	"\x16RestoreSnapshotRequest\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\fR\bsnapshot\x12%\n" +
 	"\x0eadvertise_addr\x18\x02 \x01(\tR\radvertiseAddr\x12\x14\n" +
@@ -32255,7 +33975,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aoutside\x18\x01 \x03(\v2$.shoal.v1.EnableMeshResponse.OutsideR\aoutside\x1a/\n" +
 	"\aOutside\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03why\x18\x02 \x01(\tR\x03why2\xd59\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why2\x97<\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -32298,7 +34018,11 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vRenewLeases\x12\x1c.shoal.v1.RenewLeasesRequest\x1a\x1d.shoal.v1.RenewLeasesResponse\x12J\n" +
 	"\vListVolumes\x12\x1c.shoal.v1.ListVolumesRequest\x1a\x1d.shoal.v1.ListVolumesResponse\x12G\n" +
 	"\n" +
-	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12G\n" +
+	"MoveVolume\x12\x1b.shoal.v1.MoveVolumeRequest\x1a\x1c.shoal.v1.MoveVolumeResponse\x12\\\n" +
+	"\x11SetManagersBackup\x12\".shoal.v1.SetManagersBackupRequest\x1a#.shoal.v1.SetManagersBackupResponse\x12D\n" +
+	"\tRunBackup\x12\x1a.shoal.v1.RunBackupRequest\x1a\x1b.shoal.v1.RunBackupResponse\x12J\n" +
+	"\vListBackups\x12\x1c.shoal.v1.ListBackupsRequest\x1a\x1d.shoal.v1.ListBackupsResponse\x12P\n" +
+	"\rRestoreBackup\x12\x1e.shoal.v1.RestoreBackupRequest\x1a\x1f.shoal.v1.RestoreBackupResponse\x12G\n" +
 	"\n" +
 	"ListRoutes\x12\x1b.shoal.v1.ListRoutesRequest\x1a\x1c.shoal.v1.ListRoutesResponse\x12G\n" +
 	"\n" +
@@ -32369,7 +34093,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse\x12Y\n" +
 	"\x10ChangeOwnNetwork\x12!.shoal.v1.ChangeOwnNetworkRequest\x1a\".shoal.v1.ChangeOwnNetworkResponse\x12V\n" +
 	"\x0fListOwnNetworks\x12 .shoal.v1.ListOwnNetworksRequest\x1a!.shoal.v1.ListOwnNetworksResponse\x12Y\n" +
-	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xa9\x19\n" +
+	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xb6\x1a\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -32396,7 +34120,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\fVolumeExport\x12\x1d.shoal.v1.VolumeExportRequest\x1a\x1e.shoal.v1.VolumeExportResponse0\x01\x12O\n" +
 	"\fVolumeImport\x12\x1d.shoal.v1.VolumeImportRequest\x1a\x1e.shoal.v1.VolumeImportResponse(\x01\x12K\n" +
 	"\n" +
-	"VolumeRead\x12\x1b.shoal.v1.VolumeReadRequest\x1a\x1c.shoal.v1.VolumeReadResponse(\x010\x01\x129\n" +
+	"VolumeRead\x12\x1b.shoal.v1.VolumeReadRequest\x1a\x1c.shoal.v1.VolumeReadResponse(\x010\x01\x12N\n" +
+	"\vStandbyRead\x12\x1c.shoal.v1.StandbyReadRequest\x1a\x1d.shoal.v1.StandbyReadResponse(\x010\x01\x12;\n" +
+	"\x06Restic\x12\x17.shoal.v1.ResticRequest\x1a\x18.shoal.v1.ResticResponse\x129\n" +
 	"\x04Exec\x12\x15.shoal.v1.ExecRequest\x1a\x16.shoal.v1.ExecResponse(\x010\x01\x12;\n" +
 	"\x06Signal\x12\x17.shoal.v1.SignalRequest\x1a\x18.shoal.v1.SignalResponse\x129\n" +
 	"\x04Copy\x12\x15.shoal.v1.CopyRequest\x1a\x16.shoal.v1.CopyResponse(\x010\x01\x12B\n" +
@@ -32448,7 +34174,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 465)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 488)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -32472,466 +34198,489 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*HealthCheck)(nil),                       // 19: shoal.v1.HealthCheck
 	(*Port)(nil),                              // 20: shoal.v1.Port
 	(*ServiceSpec)(nil),                       // 21: shoal.v1.ServiceSpec
-	(*Runs)(nil),                              // 22: shoal.v1.Runs
-	(*Outside)(nil),                           // 23: shoal.v1.Outside
-	(*SlotAddrs)(nil),                         // 24: shoal.v1.SlotAddrs
-	(*Route)(nil),                             // 25: shoal.v1.Route
-	(*ClosedPath)(nil),                        // 26: shoal.v1.ClosedPath
-	(*Proxy)(nil),                             // 27: shoal.v1.Proxy
-	(*Issuer)(nil),                            // 28: shoal.v1.Issuer
-	(*RouteInfo)(nil),                         // 29: shoal.v1.RouteInfo
-	(*CertificateInfo)(nil),                   // 30: shoal.v1.CertificateInfo
-	(*ListRoutesRequest)(nil),                 // 31: shoal.v1.ListRoutesRequest
-	(*ListRoutesResponse)(nil),                // 32: shoal.v1.ListRoutesResponse
-	(*RenewRouteRequest)(nil),                 // 33: shoal.v1.RenewRouteRequest
-	(*RenewRouteResponse)(nil),                // 34: shoal.v1.RenewRouteResponse
-	(*ShowProxyRequest)(nil),                  // 35: shoal.v1.ShowProxyRequest
-	(*ShowProxyResponse)(nil),                 // 36: shoal.v1.ShowProxyResponse
-	(*UpdateProxyRequest)(nil),                // 37: shoal.v1.UpdateProxyRequest
-	(*UpdateProxyResponse)(nil),               // 38: shoal.v1.UpdateProxyResponse
-	(*ShowRouteCARequest)(nil),                // 39: shoal.v1.ShowRouteCARequest
-	(*ShowRouteCAResponse)(nil),               // 40: shoal.v1.ShowRouteCAResponse
-	(*ProxyCertificatesRequest)(nil),          // 41: shoal.v1.ProxyCertificatesRequest
-	(*ProxyCertificatesResponse)(nil),         // 42: shoal.v1.ProxyCertificatesResponse
-	(*ProxyChallengesRequest)(nil),            // 43: shoal.v1.ProxyChallengesRequest
-	(*ProxyChallengesResponse)(nil),           // 44: shoal.v1.ProxyChallengesResponse
-	(*Balance)(nil),                           // 45: shoal.v1.Balance
-	(*UpdateConfig)(nil),                      // 46: shoal.v1.UpdateConfig
-	(*Canary)(nil),                            // 47: shoal.v1.Canary
-	(*CanaryCounts)(nil),                      // 48: shoal.v1.CanaryCounts
-	(*CanaryRequest)(nil),                     // 49: shoal.v1.CanaryRequest
-	(*UpdateStatus)(nil),                      // 50: shoal.v1.UpdateStatus
-	(*VIPs)(nil),                              // 51: shoal.v1.VIPs
-	(*Service)(nil),                           // 52: shoal.v1.Service
-	(*NameScope)(nil),                         // 53: shoal.v1.NameScope
-	(*Cause)(nil),                             // 54: shoal.v1.Cause
-	(*Finding)(nil),                           // 55: shoal.v1.Finding
-	(*NodeFault)(nil),                         // 56: shoal.v1.NodeFault
-	(*Attachment)(nil),                        // 57: shoal.v1.Attachment
-	(*TaskStatus)(nil),                        // 58: shoal.v1.TaskStatus
-	(*Stopping)(nil),                          // 59: shoal.v1.Stopping
-	(*Storage)(nil),                           // 60: shoal.v1.Storage
-	(*TaskStorage)(nil),                       // 61: shoal.v1.TaskStorage
-	(*Task)(nil),                              // 62: shoal.v1.Task
-	(*CutOff)(nil),                            // 63: shoal.v1.CutOff
-	(*NodeInfo)(nil),                          // 64: shoal.v1.NodeInfo
-	(*Cluster)(nil),                           // 65: shoal.v1.Cluster
-	(*ClusterSettings)(nil),                   // 66: shoal.v1.ClusterSettings
-	(*ShowClusterRequest)(nil),                // 67: shoal.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),               // 68: shoal.v1.ShowClusterResponse
-	(*SetAutolockRequest)(nil),                // 69: shoal.v1.SetAutolockRequest
-	(*SetAutolockResponse)(nil),               // 70: shoal.v1.SetAutolockResponse
-	(*UpdateClusterRequest)(nil),              // 71: shoal.v1.UpdateClusterRequest
-	(*UpdateClusterResponse)(nil),             // 72: shoal.v1.UpdateClusterResponse
-	(*ChangeOwnTaskRequest)(nil),              // 73: shoal.v1.ChangeOwnTaskRequest
-	(*ChangeOwnTaskResponse)(nil),             // 74: shoal.v1.ChangeOwnTaskResponse
-	(*ChangeOwnNetworkRequest)(nil),           // 75: shoal.v1.ChangeOwnNetworkRequest
-	(*ChangeOwnNetworkResponse)(nil),          // 76: shoal.v1.ChangeOwnNetworkResponse
-	(*ListOwnNetworksRequest)(nil),            // 77: shoal.v1.ListOwnNetworksRequest
-	(*ListOwnNetworksResponse)(nil),           // 78: shoal.v1.ListOwnNetworksResponse
-	(*AskedNetwork)(nil),                      // 79: shoal.v1.AskedNetwork
-	(*RemoteChange)(nil),                      // 80: shoal.v1.RemoteChange
-	(*NoteRemoteChangeRequest)(nil),           // 81: shoal.v1.NoteRemoteChangeRequest
-	(*NoteRemoteChangeResponse)(nil),          // 82: shoal.v1.NoteRemoteChangeResponse
-	(*User)(nil),                              // 83: shoal.v1.User
-	(*CredentialRequest)(nil),                 // 84: shoal.v1.CredentialRequest
-	(*UserKey)(nil),                           // 85: shoal.v1.UserKey
-	(*CreateUserRequest)(nil),                 // 86: shoal.v1.CreateUserRequest
-	(*CreateUserResponse)(nil),                // 87: shoal.v1.CreateUserResponse
-	(*UpdateUserRequest)(nil),                 // 88: shoal.v1.UpdateUserRequest
-	(*UpdateUserResponse)(nil),                // 89: shoal.v1.UpdateUserResponse
-	(*ListUsersRequest)(nil),                  // 90: shoal.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),                 // 91: shoal.v1.ListUsersResponse
-	(*RemoveUserRequest)(nil),                 // 92: shoal.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),                // 93: shoal.v1.RemoveUserResponse
-	(*AcceptInvitationRequest)(nil),           // 94: shoal.v1.AcceptInvitationRequest
-	(*RenewLoginRequest)(nil),                 // 95: shoal.v1.RenewLoginRequest
-	(*Login)(nil),                             // 96: shoal.v1.Login
-	(*ShowLoginRequest)(nil),                  // 97: shoal.v1.ShowLoginRequest
-	(*ShowLoginResponse)(nil),                 // 98: shoal.v1.ShowLoginResponse
-	(*ShowPageTokenRequest)(nil),              // 99: shoal.v1.ShowPageTokenRequest
-	(*ShowPageTokenResponse)(nil),             // 100: shoal.v1.ShowPageTokenResponse
-	(*CheckPageTokenRequest)(nil),             // 101: shoal.v1.CheckPageTokenRequest
-	(*CheckPageTokenResponse)(nil),            // 102: shoal.v1.CheckPageTokenResponse
-	(*Actor)(nil),                             // 103: shoal.v1.Actor
-	(*AuditEntry)(nil),                        // 104: shoal.v1.AuditEntry
-	(*ListAuditRequest)(nil),                  // 105: shoal.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),                 // 106: shoal.v1.ListAuditResponse
-	(*RecordAuditRequest)(nil),                // 107: shoal.v1.RecordAuditRequest
-	(*RecordAuditResponse)(nil),               // 108: shoal.v1.RecordAuditResponse
-	(*AuthorizeRequest)(nil),                  // 109: shoal.v1.AuthorizeRequest
-	(*AuthorizeResponse)(nil),                 // 110: shoal.v1.AuthorizeResponse
-	(*ImageRights)(nil),                       // 111: shoal.v1.ImageRights
-	(*ReadViewRequest)(nil),                   // 112: shoal.v1.ReadViewRequest
-	(*ReadViewResponse)(nil),                  // 113: shoal.v1.ReadViewResponse
-	(*CreateNetworkRequest)(nil),              // 114: shoal.v1.CreateNetworkRequest
-	(*CreateNetworkResponse)(nil),             // 115: shoal.v1.CreateNetworkResponse
-	(*ListNetworksRequest)(nil),               // 116: shoal.v1.ListNetworksRequest
-	(*ListNetworksResponse)(nil),              // 117: shoal.v1.ListNetworksResponse
-	(*RemoveNetworkRequest)(nil),              // 118: shoal.v1.RemoveNetworkRequest
-	(*RemoveNetworkResponse)(nil),             // 119: shoal.v1.RemoveNetworkResponse
-	(*UpdateNetworkRequest)(nil),              // 120: shoal.v1.UpdateNetworkRequest
-	(*UpdateNetworkResponse)(nil),             // 121: shoal.v1.UpdateNetworkResponse
-	(*EncryptNetworkRequest)(nil),             // 122: shoal.v1.EncryptNetworkRequest
-	(*EncryptNetworkResponse)(nil),            // 123: shoal.v1.EncryptNetworkResponse
-	(*EncryptClusterRequest)(nil),             // 124: shoal.v1.EncryptClusterRequest
-	(*EncryptClusterResponse)(nil),            // 125: shoal.v1.EncryptClusterResponse
-	(*Address)(nil),                           // 126: shoal.v1.Address
-	(*AddressStatus)(nil),                     // 127: shoal.v1.AddressStatus
-	(*AddressState)(nil),                      // 128: shoal.v1.AddressState
-	(*CreateAddressRequest)(nil),              // 129: shoal.v1.CreateAddressRequest
-	(*CreateAddressResponse)(nil),             // 130: shoal.v1.CreateAddressResponse
-	(*UpdateAddressRequest)(nil),              // 131: shoal.v1.UpdateAddressRequest
-	(*UpdateAddressResponse)(nil),             // 132: shoal.v1.UpdateAddressResponse
-	(*MoveAddressRequest)(nil),                // 133: shoal.v1.MoveAddressRequest
-	(*MoveAddressResponse)(nil),               // 134: shoal.v1.MoveAddressResponse
-	(*ListAddressesRequest)(nil),              // 135: shoal.v1.ListAddressesRequest
-	(*ListAddressesResponse)(nil),             // 136: shoal.v1.ListAddressesResponse
-	(*RemoveAddressRequest)(nil),              // 137: shoal.v1.RemoveAddressRequest
-	(*RemoveAddressResponse)(nil),             // 138: shoal.v1.RemoveAddressResponse
-	(*Receiver)(nil),                          // 139: shoal.v1.Receiver
-	(*CreateReceiverRequest)(nil),             // 140: shoal.v1.CreateReceiverRequest
-	(*CreateReceiverResponse)(nil),            // 141: shoal.v1.CreateReceiverResponse
-	(*ListReceiversRequest)(nil),              // 142: shoal.v1.ListReceiversRequest
-	(*ListReceiversResponse)(nil),             // 143: shoal.v1.ListReceiversResponse
-	(*TestReceiverRequest)(nil),               // 144: shoal.v1.TestReceiverRequest
-	(*TestReceiverResponse)(nil),              // 145: shoal.v1.TestReceiverResponse
-	(*RemoveReceiverRequest)(nil),             // 146: shoal.v1.RemoveReceiverRequest
-	(*RemoveReceiverResponse)(nil),            // 147: shoal.v1.RemoveReceiverResponse
-	(*ConnectNetworkRequest)(nil),             // 148: shoal.v1.ConnectNetworkRequest
-	(*ConnectNetworkResponse)(nil),            // 149: shoal.v1.ConnectNetworkResponse
-	(*DisconnectNetworkRequest)(nil),          // 150: shoal.v1.DisconnectNetworkRequest
-	(*DisconnectNetworkResponse)(nil),         // 151: shoal.v1.DisconnectNetworkResponse
-	(*WatchRequest)(nil),                      // 152: shoal.v1.WatchRequest
-	(*WatchResponse)(nil),                     // 153: shoal.v1.WatchResponse
-	(*EventsRequest)(nil),                     // 154: shoal.v1.EventsRequest
-	(*Event)(nil),                             // 155: shoal.v1.Event
-	(*CreateServiceRequest)(nil),              // 156: shoal.v1.CreateServiceRequest
-	(*CreateServiceResponse)(nil),             // 157: shoal.v1.CreateServiceResponse
-	(*UpdateServiceRequest)(nil),              // 158: shoal.v1.UpdateServiceRequest
-	(*UpdateServiceResponse)(nil),             // 159: shoal.v1.UpdateServiceResponse
-	(*ListServicesRequest)(nil),               // 160: shoal.v1.ListServicesRequest
-	(*ListServicesResponse)(nil),              // 161: shoal.v1.ListServicesResponse
-	(*RemoveServiceRequest)(nil),              // 162: shoal.v1.RemoveServiceRequest
-	(*RemoveServiceResponse)(nil),             // 163: shoal.v1.RemoveServiceResponse
-	(*CreateTaskRequest)(nil),                 // 164: shoal.v1.CreateTaskRequest
-	(*CreateTaskResponse)(nil),                // 165: shoal.v1.CreateTaskResponse
-	(*ListTasksRequest)(nil),                  // 166: shoal.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),                 // 167: shoal.v1.ListTasksResponse
-	(*StopTaskRequest)(nil),                   // 168: shoal.v1.StopTaskRequest
-	(*StopTaskResponse)(nil),                  // 169: shoal.v1.StopTaskResponse
-	(*StartTaskRequest)(nil),                  // 170: shoal.v1.StartTaskRequest
-	(*StartTaskResponse)(nil),                 // 171: shoal.v1.StartTaskResponse
-	(*RenameTaskRequest)(nil),                 // 172: shoal.v1.RenameTaskRequest
-	(*RenameTaskResponse)(nil),                // 173: shoal.v1.RenameTaskResponse
-	(*UpdateTaskRequest)(nil),                 // 174: shoal.v1.UpdateTaskRequest
-	(*ListAttachableRequest)(nil),             // 175: shoal.v1.ListAttachableRequest
-	(*ListAttachableResponse)(nil),            // 176: shoal.v1.ListAttachableResponse
-	(*ListAttachedRequest)(nil),               // 177: shoal.v1.ListAttachedRequest
-	(*ListAttachedResponse)(nil),              // 178: shoal.v1.ListAttachedResponse
-	(*ChangeAttachedRequest)(nil),             // 179: shoal.v1.ChangeAttachedRequest
-	(*ChangeAttachedResponse)(nil),            // 180: shoal.v1.ChangeAttachedResponse
-	(*OfferAddressRequest)(nil),               // 181: shoal.v1.OfferAddressRequest
-	(*OfferAddressResponse)(nil),              // 182: shoal.v1.OfferAddressResponse
-	(*Attached)(nil),                          // 183: shoal.v1.Attached
-	(*UpdateTaskResponse)(nil),                // 184: shoal.v1.UpdateTaskResponse
-	(*ListNodesRequest)(nil),                  // 185: shoal.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),                 // 186: shoal.v1.ListNodesResponse
-	(*UpdateNodeRequest)(nil),                 // 187: shoal.v1.UpdateNodeRequest
-	(*UpdateNodeResponse)(nil),                // 188: shoal.v1.UpdateNodeResponse
-	(*RemoveNodeRequest)(nil),                 // 189: shoal.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),                // 190: shoal.v1.RemoveNodeResponse
-	(*JoinNodeRequest)(nil),                   // 191: shoal.v1.JoinNodeRequest
-	(*JoinNodeResponse)(nil),                  // 192: shoal.v1.JoinNodeResponse
-	(*AdoptRequest)(nil),                      // 193: shoal.v1.AdoptRequest
-	(*AdoptResponse)(nil),                     // 194: shoal.v1.AdoptResponse
-	(*Certificate)(nil),                       // 195: shoal.v1.Certificate
-	(*RenewCertificateRequest)(nil),           // 196: shoal.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil),          // 197: shoal.v1.RenewCertificateResponse
-	(*Lock)(nil),                              // 198: shoal.v1.Lock
-	(*LeaveNodeRequest)(nil),                  // 199: shoal.v1.LeaveNodeRequest
-	(*LeaveNodeResponse)(nil),                 // 200: shoal.v1.LeaveNodeResponse
-	(*ShowTokenRequest)(nil),                  // 201: shoal.v1.ShowTokenRequest
-	(*ShowTokenResponse)(nil),                 // 202: shoal.v1.ShowTokenResponse
-	(*RotateTokenRequest)(nil),                // 203: shoal.v1.RotateTokenRequest
-	(*RotateTokenResponse)(nil),               // 204: shoal.v1.RotateTokenResponse
-	(*ShowCARequest)(nil),                     // 205: shoal.v1.ShowCARequest
-	(*ShowCAResponse)(nil),                    // 206: shoal.v1.ShowCAResponse
-	(*UnlockKeyRequest)(nil),                  // 207: shoal.v1.UnlockKeyRequest
-	(*UnlockKeyResponse)(nil),                 // 208: shoal.v1.UnlockKeyResponse
-	(*RotateCARequest)(nil),                   // 209: shoal.v1.RotateCARequest
-	(*RotateCAResponse)(nil),                  // 210: shoal.v1.RotateCAResponse
-	(*AdmitManagerRequest)(nil),               // 211: shoal.v1.AdmitManagerRequest
-	(*AdmitManagerResponse)(nil),              // 212: shoal.v1.AdmitManagerResponse
-	(*CreateBlobRequest)(nil),                 // 213: shoal.v1.CreateBlobRequest
-	(*CreateBlobResponse)(nil),                // 214: shoal.v1.CreateBlobResponse
-	(*UpdateBlobRequest)(nil),                 // 215: shoal.v1.UpdateBlobRequest
-	(*UpdateBlobResponse)(nil),                // 216: shoal.v1.UpdateBlobResponse
-	(*ReplaceBlobRequest)(nil),                // 217: shoal.v1.ReplaceBlobRequest
-	(*ReplaceBlobResponse)(nil),               // 218: shoal.v1.ReplaceBlobResponse
-	(*ListBlobsRequest)(nil),                  // 219: shoal.v1.ListBlobsRequest
-	(*ListBlobsResponse)(nil),                 // 220: shoal.v1.ListBlobsResponse
-	(*RemoveBlobRequest)(nil),                 // 221: shoal.v1.RemoveBlobRequest
-	(*RemoveBlobResponse)(nil),                // 222: shoal.v1.RemoveBlobResponse
-	(*TaskBlobsRequest)(nil),                  // 223: shoal.v1.TaskBlobsRequest
-	(*TaskBlobsResponse)(nil),                 // 224: shoal.v1.TaskBlobsResponse
-	(*RenewLeasesRequest)(nil),                // 225: shoal.v1.RenewLeasesRequest
-	(*RenewLeasesResponse)(nil),               // 226: shoal.v1.RenewLeasesResponse
-	(*Change)(nil),                            // 227: shoal.v1.Change
-	(*DeployNeed)(nil),                        // 228: shoal.v1.DeployNeed
-	(*NoteDeployRequest)(nil),                 // 229: shoal.v1.NoteDeployRequest
-	(*NoteDeployResponse)(nil),                // 230: shoal.v1.NoteDeployResponse
-	(*ShowFormerDeployRequest)(nil),           // 231: shoal.v1.ShowFormerDeployRequest
-	(*ShowFormerDeployResponse)(nil),          // 232: shoal.v1.ShowFormerDeployResponse
-	(*CheckChangesRequest)(nil),               // 233: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 234: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 235: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 236: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 237: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 238: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 239: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 240: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 241: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 242: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 243: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 244: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 245: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 246: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 247: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 248: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 249: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 250: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 251: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 252: shoal.v1.VolumeMove
-	(*VolumeWarning)(nil),                     // 253: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 254: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 255: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 256: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 257: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 258: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 259: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 260: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 261: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 262: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 263: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 264: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 265: shoal.v1.FlowsResponse
-	(*EvidenceRequest)(nil),                   // 266: shoal.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),                  // 267: shoal.v1.EvidenceResponse
-	(*SeenEnds)(nil),                          // 268: shoal.v1.SeenEnds
-	(*SeenConnection)(nil),                    // 269: shoal.v1.SeenConnection
-	(*SeenWay)(nil),                           // 270: shoal.v1.SeenWay
-	(*AttemptRequest)(nil),                    // 271: shoal.v1.AttemptRequest
-	(*AttemptResponse)(nil),                   // 272: shoal.v1.AttemptResponse
-	(*Flow)(nil),                              // 273: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 274: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 275: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 276: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 277: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 278: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 279: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 280: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 281: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 282: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 283: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 284: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 285: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 286: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 287: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 288: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 289: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 290: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 291: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 292: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 293: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 294: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 295: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 296: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 297: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 298: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 299: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 300: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 301: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 302: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 303: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 304: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 305: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 306: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 307: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 308: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 309: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 310: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 311: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 312: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 313: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 314: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 315: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 316: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 317: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 318: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 319: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 320: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 321: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 322: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 323: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 324: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 325: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 326: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 327: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 328: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 329: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 330: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 331: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 332: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 333: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 334: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 335: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 336: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 337: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 338: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 339: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 340: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 341: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 342: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 343: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 344: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 345: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 346: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 347: shoal.v1.Volume
-	(*StatPathRequest)(nil),                   // 348: shoal.v1.StatPathRequest
-	(*StatPathResponse)(nil),                  // 349: shoal.v1.StatPathResponse
-	(*VolumeListRequest)(nil),                 // 350: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 351: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 352: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 353: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 354: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 355: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 356: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 357: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 358: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 359: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 360: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 361: shoal.v1.VolumeReadResponse
-	(*RestoreSnapshotRequest)(nil),            // 362: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 363: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 364: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 365: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 366: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 367: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 368: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 369: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 370: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 371: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 372: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 373: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 374: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 375: shoal.v1.DoctorResponse
-	(*MeshNode)(nil),                          // 376: shoal.v1.MeshNode
-	(*Way)(nil),                               // 377: shoal.v1.Way
-	(*EnableMeshRequest)(nil),                 // 378: shoal.v1.EnableMeshRequest
-	(*EnableMeshResponse)(nil),                // 379: shoal.v1.EnableMeshResponse
-	nil,                                       // 380: shoal.v1.Network.LabelsEntry
-	nil,                                       // 381: shoal.v1.Network.OptionsEntry
-	nil,                                       // 382: shoal.v1.Network.ReservedEntry
-	nil,                                       // 383: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 384: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 385: shoal.v1.Network.ParentsEntry
-	nil,                                       // 386: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 387: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 388: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 389: shoal.v1.LANReport.Taken
-	nil,                                       // 390: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 391: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 392: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 393: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 394: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 395: shoal.v1.ServiceSpec.LabelsEntry
-	(*Runs_Run)(nil),                          // 396: shoal.v1.Runs.Run
-	(*Outside_Server)(nil),                    // 397: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 398: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 399: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 400: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 401: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 402: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 403: shoal.v1.NameScope.Private
-	nil,                                       // 404: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 405: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 406: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 407: shoal.v1.AskedNetwork.OptionsEntry
-	nil,                                       // 408: shoal.v1.User.QuotaEntry
-	nil,                                       // 409: shoal.v1.User.UsedEntry
-	nil,                                       // 410: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 411: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 412: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 413: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 414: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 415: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 416: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 417: shoal.v1.Event.AttributesEntry
-	nil,                                       // 418: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 419: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	nil,                                       // 420: shoal.v1.JoinNodeResponse.SubnetsEntry
-	(*ShowCAResponse_Root)(nil),               // 421: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 422: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 423: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Dismissal)(nil),     // 424: shoal.v1.AssignmentsResponse.Dismissal
-	(*AssignmentsResponse_Hosts)(nil),         // 425: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 426: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 427: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 428: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 429: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 430: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 431: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 432: shoal.v1.ReportRequest.Fault
-	nil,                                       // 433: shoal.v1.ReportRequest.StorageEntry
-	(*CheckEndpointsRequest_Claim)(nil),       // 434: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 435: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 436: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 437: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 438: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 439: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 440: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 441: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 442: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*AttemptResponse_Result)(nil),            // 443: shoal.v1.AttemptResponse.Result
-	(*TraceResponse_Step)(nil),                // 444: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 445: shoal.v1.LocalTask.Check
-	nil,                                       // 446: shoal.v1.LocalTask.LogOptionsEntry
-	(*StatsResponse_Task)(nil),                // 447: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 448: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 449: shoal.v1.StatsResponse.Machine
-	nil,                                       // 450: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 451: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 452: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 453: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 454: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 455: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 456: shoal.v1.ChangesResponse.Change
-	nil,                                       // 457: shoal.v1.Image.LabelsEntry
-	nil,                                       // 458: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 459: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 460: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 461: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 462: shoal.v1.VolumeReadResponse.LabelsEntry
-	(*DoctorResponse_Check)(nil),              // 463: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 464: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 465: shoal.v1.EnableMeshResponse.Outside
+	(*VolumeSettings)(nil),                    // 22: shoal.v1.VolumeSettings
+	(*Backup)(nil),                            // 23: shoal.v1.Backup
+	(*Runs)(nil),                              // 24: shoal.v1.Runs
+	(*Outside)(nil),                           // 25: shoal.v1.Outside
+	(*SlotAddrs)(nil),                         // 26: shoal.v1.SlotAddrs
+	(*Route)(nil),                             // 27: shoal.v1.Route
+	(*ClosedPath)(nil),                        // 28: shoal.v1.ClosedPath
+	(*Proxy)(nil),                             // 29: shoal.v1.Proxy
+	(*Issuer)(nil),                            // 30: shoal.v1.Issuer
+	(*RouteInfo)(nil),                         // 31: shoal.v1.RouteInfo
+	(*CertificateInfo)(nil),                   // 32: shoal.v1.CertificateInfo
+	(*ListRoutesRequest)(nil),                 // 33: shoal.v1.ListRoutesRequest
+	(*ListRoutesResponse)(nil),                // 34: shoal.v1.ListRoutesResponse
+	(*RenewRouteRequest)(nil),                 // 35: shoal.v1.RenewRouteRequest
+	(*RenewRouteResponse)(nil),                // 36: shoal.v1.RenewRouteResponse
+	(*ShowProxyRequest)(nil),                  // 37: shoal.v1.ShowProxyRequest
+	(*ShowProxyResponse)(nil),                 // 38: shoal.v1.ShowProxyResponse
+	(*UpdateProxyRequest)(nil),                // 39: shoal.v1.UpdateProxyRequest
+	(*UpdateProxyResponse)(nil),               // 40: shoal.v1.UpdateProxyResponse
+	(*ShowRouteCARequest)(nil),                // 41: shoal.v1.ShowRouteCARequest
+	(*ShowRouteCAResponse)(nil),               // 42: shoal.v1.ShowRouteCAResponse
+	(*ProxyCertificatesRequest)(nil),          // 43: shoal.v1.ProxyCertificatesRequest
+	(*ProxyCertificatesResponse)(nil),         // 44: shoal.v1.ProxyCertificatesResponse
+	(*ProxyChallengesRequest)(nil),            // 45: shoal.v1.ProxyChallengesRequest
+	(*ProxyChallengesResponse)(nil),           // 46: shoal.v1.ProxyChallengesResponse
+	(*Balance)(nil),                           // 47: shoal.v1.Balance
+	(*UpdateConfig)(nil),                      // 48: shoal.v1.UpdateConfig
+	(*Canary)(nil),                            // 49: shoal.v1.Canary
+	(*CanaryCounts)(nil),                      // 50: shoal.v1.CanaryCounts
+	(*CanaryRequest)(nil),                     // 51: shoal.v1.CanaryRequest
+	(*UpdateStatus)(nil),                      // 52: shoal.v1.UpdateStatus
+	(*VIPs)(nil),                              // 53: shoal.v1.VIPs
+	(*Service)(nil),                           // 54: shoal.v1.Service
+	(*NameScope)(nil),                         // 55: shoal.v1.NameScope
+	(*Cause)(nil),                             // 56: shoal.v1.Cause
+	(*Finding)(nil),                           // 57: shoal.v1.Finding
+	(*NodeFault)(nil),                         // 58: shoal.v1.NodeFault
+	(*Attachment)(nil),                        // 59: shoal.v1.Attachment
+	(*TaskStatus)(nil),                        // 60: shoal.v1.TaskStatus
+	(*Stopping)(nil),                          // 61: shoal.v1.Stopping
+	(*Storage)(nil),                           // 62: shoal.v1.Storage
+	(*TaskStorage)(nil),                       // 63: shoal.v1.TaskStorage
+	(*Task)(nil),                              // 64: shoal.v1.Task
+	(*CutOff)(nil),                            // 65: shoal.v1.CutOff
+	(*NodeInfo)(nil),                          // 66: shoal.v1.NodeInfo
+	(*Cluster)(nil),                           // 67: shoal.v1.Cluster
+	(*ClusterSettings)(nil),                   // 68: shoal.v1.ClusterSettings
+	(*ShowClusterRequest)(nil),                // 69: shoal.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),               // 70: shoal.v1.ShowClusterResponse
+	(*SetAutolockRequest)(nil),                // 71: shoal.v1.SetAutolockRequest
+	(*SetAutolockResponse)(nil),               // 72: shoal.v1.SetAutolockResponse
+	(*UpdateClusterRequest)(nil),              // 73: shoal.v1.UpdateClusterRequest
+	(*UpdateClusterResponse)(nil),             // 74: shoal.v1.UpdateClusterResponse
+	(*ChangeOwnTaskRequest)(nil),              // 75: shoal.v1.ChangeOwnTaskRequest
+	(*ChangeOwnTaskResponse)(nil),             // 76: shoal.v1.ChangeOwnTaskResponse
+	(*ChangeOwnNetworkRequest)(nil),           // 77: shoal.v1.ChangeOwnNetworkRequest
+	(*ChangeOwnNetworkResponse)(nil),          // 78: shoal.v1.ChangeOwnNetworkResponse
+	(*ListOwnNetworksRequest)(nil),            // 79: shoal.v1.ListOwnNetworksRequest
+	(*ListOwnNetworksResponse)(nil),           // 80: shoal.v1.ListOwnNetworksResponse
+	(*AskedNetwork)(nil),                      // 81: shoal.v1.AskedNetwork
+	(*RemoteChange)(nil),                      // 82: shoal.v1.RemoteChange
+	(*NoteRemoteChangeRequest)(nil),           // 83: shoal.v1.NoteRemoteChangeRequest
+	(*NoteRemoteChangeResponse)(nil),          // 84: shoal.v1.NoteRemoteChangeResponse
+	(*User)(nil),                              // 85: shoal.v1.User
+	(*CredentialRequest)(nil),                 // 86: shoal.v1.CredentialRequest
+	(*UserKey)(nil),                           // 87: shoal.v1.UserKey
+	(*CreateUserRequest)(nil),                 // 88: shoal.v1.CreateUserRequest
+	(*CreateUserResponse)(nil),                // 89: shoal.v1.CreateUserResponse
+	(*UpdateUserRequest)(nil),                 // 90: shoal.v1.UpdateUserRequest
+	(*UpdateUserResponse)(nil),                // 91: shoal.v1.UpdateUserResponse
+	(*ListUsersRequest)(nil),                  // 92: shoal.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),                 // 93: shoal.v1.ListUsersResponse
+	(*RemoveUserRequest)(nil),                 // 94: shoal.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),                // 95: shoal.v1.RemoveUserResponse
+	(*AcceptInvitationRequest)(nil),           // 96: shoal.v1.AcceptInvitationRequest
+	(*RenewLoginRequest)(nil),                 // 97: shoal.v1.RenewLoginRequest
+	(*Login)(nil),                             // 98: shoal.v1.Login
+	(*ShowLoginRequest)(nil),                  // 99: shoal.v1.ShowLoginRequest
+	(*ShowLoginResponse)(nil),                 // 100: shoal.v1.ShowLoginResponse
+	(*ShowPageTokenRequest)(nil),              // 101: shoal.v1.ShowPageTokenRequest
+	(*ShowPageTokenResponse)(nil),             // 102: shoal.v1.ShowPageTokenResponse
+	(*CheckPageTokenRequest)(nil),             // 103: shoal.v1.CheckPageTokenRequest
+	(*CheckPageTokenResponse)(nil),            // 104: shoal.v1.CheckPageTokenResponse
+	(*Actor)(nil),                             // 105: shoal.v1.Actor
+	(*AuditEntry)(nil),                        // 106: shoal.v1.AuditEntry
+	(*ListAuditRequest)(nil),                  // 107: shoal.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),                 // 108: shoal.v1.ListAuditResponse
+	(*RecordAuditRequest)(nil),                // 109: shoal.v1.RecordAuditRequest
+	(*RecordAuditResponse)(nil),               // 110: shoal.v1.RecordAuditResponse
+	(*AuthorizeRequest)(nil),                  // 111: shoal.v1.AuthorizeRequest
+	(*AuthorizeResponse)(nil),                 // 112: shoal.v1.AuthorizeResponse
+	(*ImageRights)(nil),                       // 113: shoal.v1.ImageRights
+	(*ReadViewRequest)(nil),                   // 114: shoal.v1.ReadViewRequest
+	(*ReadViewResponse)(nil),                  // 115: shoal.v1.ReadViewResponse
+	(*CreateNetworkRequest)(nil),              // 116: shoal.v1.CreateNetworkRequest
+	(*CreateNetworkResponse)(nil),             // 117: shoal.v1.CreateNetworkResponse
+	(*ListNetworksRequest)(nil),               // 118: shoal.v1.ListNetworksRequest
+	(*ListNetworksResponse)(nil),              // 119: shoal.v1.ListNetworksResponse
+	(*RemoveNetworkRequest)(nil),              // 120: shoal.v1.RemoveNetworkRequest
+	(*RemoveNetworkResponse)(nil),             // 121: shoal.v1.RemoveNetworkResponse
+	(*UpdateNetworkRequest)(nil),              // 122: shoal.v1.UpdateNetworkRequest
+	(*UpdateNetworkResponse)(nil),             // 123: shoal.v1.UpdateNetworkResponse
+	(*EncryptNetworkRequest)(nil),             // 124: shoal.v1.EncryptNetworkRequest
+	(*EncryptNetworkResponse)(nil),            // 125: shoal.v1.EncryptNetworkResponse
+	(*EncryptClusterRequest)(nil),             // 126: shoal.v1.EncryptClusterRequest
+	(*EncryptClusterResponse)(nil),            // 127: shoal.v1.EncryptClusterResponse
+	(*Address)(nil),                           // 128: shoal.v1.Address
+	(*AddressStatus)(nil),                     // 129: shoal.v1.AddressStatus
+	(*AddressState)(nil),                      // 130: shoal.v1.AddressState
+	(*CreateAddressRequest)(nil),              // 131: shoal.v1.CreateAddressRequest
+	(*CreateAddressResponse)(nil),             // 132: shoal.v1.CreateAddressResponse
+	(*UpdateAddressRequest)(nil),              // 133: shoal.v1.UpdateAddressRequest
+	(*UpdateAddressResponse)(nil),             // 134: shoal.v1.UpdateAddressResponse
+	(*MoveAddressRequest)(nil),                // 135: shoal.v1.MoveAddressRequest
+	(*MoveAddressResponse)(nil),               // 136: shoal.v1.MoveAddressResponse
+	(*ListAddressesRequest)(nil),              // 137: shoal.v1.ListAddressesRequest
+	(*ListAddressesResponse)(nil),             // 138: shoal.v1.ListAddressesResponse
+	(*RemoveAddressRequest)(nil),              // 139: shoal.v1.RemoveAddressRequest
+	(*RemoveAddressResponse)(nil),             // 140: shoal.v1.RemoveAddressResponse
+	(*Receiver)(nil),                          // 141: shoal.v1.Receiver
+	(*CreateReceiverRequest)(nil),             // 142: shoal.v1.CreateReceiverRequest
+	(*CreateReceiverResponse)(nil),            // 143: shoal.v1.CreateReceiverResponse
+	(*ListReceiversRequest)(nil),              // 144: shoal.v1.ListReceiversRequest
+	(*ListReceiversResponse)(nil),             // 145: shoal.v1.ListReceiversResponse
+	(*TestReceiverRequest)(nil),               // 146: shoal.v1.TestReceiverRequest
+	(*TestReceiverResponse)(nil),              // 147: shoal.v1.TestReceiverResponse
+	(*RemoveReceiverRequest)(nil),             // 148: shoal.v1.RemoveReceiverRequest
+	(*RemoveReceiverResponse)(nil),            // 149: shoal.v1.RemoveReceiverResponse
+	(*ConnectNetworkRequest)(nil),             // 150: shoal.v1.ConnectNetworkRequest
+	(*ConnectNetworkResponse)(nil),            // 151: shoal.v1.ConnectNetworkResponse
+	(*DisconnectNetworkRequest)(nil),          // 152: shoal.v1.DisconnectNetworkRequest
+	(*DisconnectNetworkResponse)(nil),         // 153: shoal.v1.DisconnectNetworkResponse
+	(*WatchRequest)(nil),                      // 154: shoal.v1.WatchRequest
+	(*WatchResponse)(nil),                     // 155: shoal.v1.WatchResponse
+	(*EventsRequest)(nil),                     // 156: shoal.v1.EventsRequest
+	(*Event)(nil),                             // 157: shoal.v1.Event
+	(*CreateServiceRequest)(nil),              // 158: shoal.v1.CreateServiceRequest
+	(*CreateServiceResponse)(nil),             // 159: shoal.v1.CreateServiceResponse
+	(*UpdateServiceRequest)(nil),              // 160: shoal.v1.UpdateServiceRequest
+	(*UpdateServiceResponse)(nil),             // 161: shoal.v1.UpdateServiceResponse
+	(*ListServicesRequest)(nil),               // 162: shoal.v1.ListServicesRequest
+	(*ListServicesResponse)(nil),              // 163: shoal.v1.ListServicesResponse
+	(*RemoveServiceRequest)(nil),              // 164: shoal.v1.RemoveServiceRequest
+	(*RemoveServiceResponse)(nil),             // 165: shoal.v1.RemoveServiceResponse
+	(*CreateTaskRequest)(nil),                 // 166: shoal.v1.CreateTaskRequest
+	(*CreateTaskResponse)(nil),                // 167: shoal.v1.CreateTaskResponse
+	(*ListTasksRequest)(nil),                  // 168: shoal.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),                 // 169: shoal.v1.ListTasksResponse
+	(*StopTaskRequest)(nil),                   // 170: shoal.v1.StopTaskRequest
+	(*StopTaskResponse)(nil),                  // 171: shoal.v1.StopTaskResponse
+	(*StartTaskRequest)(nil),                  // 172: shoal.v1.StartTaskRequest
+	(*StartTaskResponse)(nil),                 // 173: shoal.v1.StartTaskResponse
+	(*RenameTaskRequest)(nil),                 // 174: shoal.v1.RenameTaskRequest
+	(*RenameTaskResponse)(nil),                // 175: shoal.v1.RenameTaskResponse
+	(*UpdateTaskRequest)(nil),                 // 176: shoal.v1.UpdateTaskRequest
+	(*ListAttachableRequest)(nil),             // 177: shoal.v1.ListAttachableRequest
+	(*ListAttachableResponse)(nil),            // 178: shoal.v1.ListAttachableResponse
+	(*ListAttachedRequest)(nil),               // 179: shoal.v1.ListAttachedRequest
+	(*ListAttachedResponse)(nil),              // 180: shoal.v1.ListAttachedResponse
+	(*ChangeAttachedRequest)(nil),             // 181: shoal.v1.ChangeAttachedRequest
+	(*ChangeAttachedResponse)(nil),            // 182: shoal.v1.ChangeAttachedResponse
+	(*OfferAddressRequest)(nil),               // 183: shoal.v1.OfferAddressRequest
+	(*OfferAddressResponse)(nil),              // 184: shoal.v1.OfferAddressResponse
+	(*Attached)(nil),                          // 185: shoal.v1.Attached
+	(*UpdateTaskResponse)(nil),                // 186: shoal.v1.UpdateTaskResponse
+	(*ListNodesRequest)(nil),                  // 187: shoal.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),                 // 188: shoal.v1.ListNodesResponse
+	(*UpdateNodeRequest)(nil),                 // 189: shoal.v1.UpdateNodeRequest
+	(*UpdateNodeResponse)(nil),                // 190: shoal.v1.UpdateNodeResponse
+	(*RemoveNodeRequest)(nil),                 // 191: shoal.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),                // 192: shoal.v1.RemoveNodeResponse
+	(*JoinNodeRequest)(nil),                   // 193: shoal.v1.JoinNodeRequest
+	(*JoinNodeResponse)(nil),                  // 194: shoal.v1.JoinNodeResponse
+	(*AdoptRequest)(nil),                      // 195: shoal.v1.AdoptRequest
+	(*AdoptResponse)(nil),                     // 196: shoal.v1.AdoptResponse
+	(*Certificate)(nil),                       // 197: shoal.v1.Certificate
+	(*RenewCertificateRequest)(nil),           // 198: shoal.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),          // 199: shoal.v1.RenewCertificateResponse
+	(*Lock)(nil),                              // 200: shoal.v1.Lock
+	(*LeaveNodeRequest)(nil),                  // 201: shoal.v1.LeaveNodeRequest
+	(*LeaveNodeResponse)(nil),                 // 202: shoal.v1.LeaveNodeResponse
+	(*ShowTokenRequest)(nil),                  // 203: shoal.v1.ShowTokenRequest
+	(*ShowTokenResponse)(nil),                 // 204: shoal.v1.ShowTokenResponse
+	(*RotateTokenRequest)(nil),                // 205: shoal.v1.RotateTokenRequest
+	(*RotateTokenResponse)(nil),               // 206: shoal.v1.RotateTokenResponse
+	(*ShowCARequest)(nil),                     // 207: shoal.v1.ShowCARequest
+	(*ShowCAResponse)(nil),                    // 208: shoal.v1.ShowCAResponse
+	(*UnlockKeyRequest)(nil),                  // 209: shoal.v1.UnlockKeyRequest
+	(*UnlockKeyResponse)(nil),                 // 210: shoal.v1.UnlockKeyResponse
+	(*RotateCARequest)(nil),                   // 211: shoal.v1.RotateCARequest
+	(*RotateCAResponse)(nil),                  // 212: shoal.v1.RotateCAResponse
+	(*AdmitManagerRequest)(nil),               // 213: shoal.v1.AdmitManagerRequest
+	(*AdmitManagerResponse)(nil),              // 214: shoal.v1.AdmitManagerResponse
+	(*CreateBlobRequest)(nil),                 // 215: shoal.v1.CreateBlobRequest
+	(*CreateBlobResponse)(nil),                // 216: shoal.v1.CreateBlobResponse
+	(*UpdateBlobRequest)(nil),                 // 217: shoal.v1.UpdateBlobRequest
+	(*UpdateBlobResponse)(nil),                // 218: shoal.v1.UpdateBlobResponse
+	(*ReplaceBlobRequest)(nil),                // 219: shoal.v1.ReplaceBlobRequest
+	(*ReplaceBlobResponse)(nil),               // 220: shoal.v1.ReplaceBlobResponse
+	(*ListBlobsRequest)(nil),                  // 221: shoal.v1.ListBlobsRequest
+	(*ListBlobsResponse)(nil),                 // 222: shoal.v1.ListBlobsResponse
+	(*RemoveBlobRequest)(nil),                 // 223: shoal.v1.RemoveBlobRequest
+	(*RemoveBlobResponse)(nil),                // 224: shoal.v1.RemoveBlobResponse
+	(*TaskBlobsRequest)(nil),                  // 225: shoal.v1.TaskBlobsRequest
+	(*TaskBlobsResponse)(nil),                 // 226: shoal.v1.TaskBlobsResponse
+	(*RenewLeasesRequest)(nil),                // 227: shoal.v1.RenewLeasesRequest
+	(*RenewLeasesResponse)(nil),               // 228: shoal.v1.RenewLeasesResponse
+	(*Change)(nil),                            // 229: shoal.v1.Change
+	(*DeployNeed)(nil),                        // 230: shoal.v1.DeployNeed
+	(*NoteDeployRequest)(nil),                 // 231: shoal.v1.NoteDeployRequest
+	(*NoteDeployResponse)(nil),                // 232: shoal.v1.NoteDeployResponse
+	(*ShowFormerDeployRequest)(nil),           // 233: shoal.v1.ShowFormerDeployRequest
+	(*ShowFormerDeployResponse)(nil),          // 234: shoal.v1.ShowFormerDeployResponse
+	(*CheckChangesRequest)(nil),               // 235: shoal.v1.CheckChangesRequest
+	(*CheckChangesResponse)(nil),              // 236: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 237: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 238: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 239: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 240: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 241: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 242: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 243: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 244: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 245: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 246: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 247: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 248: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 249: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 250: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 251: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 252: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 253: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 254: shoal.v1.VolumeMove
+	(*Standby)(nil),                           // 255: shoal.v1.Standby
+	(*StandbyReport)(nil),                     // 256: shoal.v1.StandbyReport
+	(*BackupStatus)(nil),                      // 257: shoal.v1.BackupStatus
+	(*SetManagersBackupRequest)(nil),          // 258: shoal.v1.SetManagersBackupRequest
+	(*SetManagersBackupResponse)(nil),         // 259: shoal.v1.SetManagersBackupResponse
+	(*RunBackupRequest)(nil),                  // 260: shoal.v1.RunBackupRequest
+	(*RunBackupResponse)(nil),                 // 261: shoal.v1.RunBackupResponse
+	(*ListBackupsRequest)(nil),                // 262: shoal.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),               // 263: shoal.v1.ListBackupsResponse
+	(*SavedBackup)(nil),                       // 264: shoal.v1.SavedBackup
+	(*RestoreBackupRequest)(nil),              // 265: shoal.v1.RestoreBackupRequest
+	(*RestoreBackupResponse)(nil),             // 266: shoal.v1.RestoreBackupResponse
+	(*VolumeWarning)(nil),                     // 267: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 268: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 269: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 270: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 271: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 272: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 273: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 274: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 275: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 276: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 277: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 278: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 279: shoal.v1.FlowsResponse
+	(*EvidenceRequest)(nil),                   // 280: shoal.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),                  // 281: shoal.v1.EvidenceResponse
+	(*SeenEnds)(nil),                          // 282: shoal.v1.SeenEnds
+	(*SeenConnection)(nil),                    // 283: shoal.v1.SeenConnection
+	(*SeenWay)(nil),                           // 284: shoal.v1.SeenWay
+	(*AttemptRequest)(nil),                    // 285: shoal.v1.AttemptRequest
+	(*AttemptResponse)(nil),                   // 286: shoal.v1.AttemptResponse
+	(*Flow)(nil),                              // 287: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 288: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 289: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 290: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 291: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 292: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 293: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 294: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 295: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 296: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 297: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 298: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 299: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 300: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 301: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 302: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 303: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 304: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 305: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 306: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 307: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 308: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 309: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 310: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 311: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 312: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 313: shoal.v1.LogsResponse
+	(*CopySource)(nil),                        // 314: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 315: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 316: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 317: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 318: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 319: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 320: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 321: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 322: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 323: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 324: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 325: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 326: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 327: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 328: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 329: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 330: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 331: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 332: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 333: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 334: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 335: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 336: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 337: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 338: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 339: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 340: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 341: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 342: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 343: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 344: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 345: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 346: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 347: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 348: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 349: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 350: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 351: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 352: shoal.v1.ImageLoadRequest
+	(*ImageLoadResponse)(nil),                 // 353: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 354: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 355: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 356: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 357: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 358: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 359: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 360: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 361: shoal.v1.Volume
+	(*StatPathRequest)(nil),                   // 362: shoal.v1.StatPathRequest
+	(*StatPathResponse)(nil),                  // 363: shoal.v1.StatPathResponse
+	(*VolumeListRequest)(nil),                 // 364: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 365: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 366: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 367: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 368: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 369: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 370: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 371: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 372: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 373: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 374: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 375: shoal.v1.VolumeReadResponse
+	(*StandbyReadRequest)(nil),                // 376: shoal.v1.StandbyReadRequest
+	(*StandbyContents)(nil),                   // 377: shoal.v1.StandbyContents
+	(*StandbyReadResponse)(nil),               // 378: shoal.v1.StandbyReadResponse
+	(*ResticRequest)(nil),                     // 379: shoal.v1.ResticRequest
+	(*ResticResponse)(nil),                    // 380: shoal.v1.ResticResponse
+	(*RestoreSnapshotRequest)(nil),            // 381: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 382: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 383: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 384: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 385: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 386: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 387: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 388: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 389: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 390: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 391: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 392: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 393: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 394: shoal.v1.DoctorResponse
+	(*MeshNode)(nil),                          // 395: shoal.v1.MeshNode
+	(*Way)(nil),                               // 396: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 397: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 398: shoal.v1.EnableMeshResponse
+	nil,                                       // 399: shoal.v1.Network.LabelsEntry
+	nil,                                       // 400: shoal.v1.Network.OptionsEntry
+	nil,                                       // 401: shoal.v1.Network.ReservedEntry
+	nil,                                       // 402: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 403: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 404: shoal.v1.Network.ParentsEntry
+	nil,                                       // 405: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 406: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 407: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 408: shoal.v1.LANReport.Taken
+	nil,                                       // 409: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 410: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 411: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 412: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 413: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 414: shoal.v1.ServiceSpec.LabelsEntry
+	(*Runs_Run)(nil),                          // 415: shoal.v1.Runs.Run
+	(*Outside_Server)(nil),                    // 416: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 417: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 418: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 419: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 420: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 421: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 422: shoal.v1.NameScope.Private
+	nil,                                       // 423: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 424: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 425: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 426: shoal.v1.AskedNetwork.OptionsEntry
+	nil,                                       // 427: shoal.v1.User.QuotaEntry
+	nil,                                       // 428: shoal.v1.User.UsedEntry
+	nil,                                       // 429: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 430: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 431: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 432: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 433: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 434: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 435: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 436: shoal.v1.Event.AttributesEntry
+	nil,                                       // 437: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 438: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	nil,                                       // 439: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 440: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 441: shoal.v1.UpdateBlobRequest.LabelsEntry
+	(*CheckChangesResponse_Result)(nil),       // 442: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Dismissal)(nil),     // 443: shoal.v1.AssignmentsResponse.Dismissal
+	(*AssignmentsResponse_Hosts)(nil),         // 444: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 445: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 446: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 447: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 448: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 449: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 450: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 451: shoal.v1.ReportRequest.Fault
+	nil,                                       // 452: shoal.v1.ReportRequest.StorageEntry
+	(*CheckEndpointsRequest_Claim)(nil),       // 453: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 454: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 455: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 456: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 457: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 458: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 459: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 460: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 461: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*AttemptResponse_Result)(nil),            // 462: shoal.v1.AttemptResponse.Result
+	(*TraceResponse_Step)(nil),                // 463: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 464: shoal.v1.LocalTask.Check
+	nil,                                       // 465: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 466: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 467: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 468: shoal.v1.StatsResponse.Machine
+	nil,                                       // 469: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 470: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 471: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 472: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 473: shoal.v1.ExecRequest.Resize
+	(*CopyRequest_Start)(nil),                 // 474: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 475: shoal.v1.ChangesResponse.Change
+	nil,                                       // 476: shoal.v1.Image.LabelsEntry
+	nil,                                       // 477: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 478: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 479: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 480: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 481: shoal.v1.VolumeReadResponse.LabelsEntry
+	nil,                                       // 482: shoal.v1.StandbyReadRequest.HasEntry
+	nil,                                       // 483: shoal.v1.StandbyContents.LabelsEntry
+	(*StandbyReadResponse_Outcome)(nil),       // 484: shoal.v1.StandbyReadResponse.Outcome
+	nil,                                       // 485: shoal.v1.StandbyReadResponse.Outcome.HasEntry
+	(*DoctorResponse_Check)(nil),              // 486: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 487: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 488: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	380, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	381, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	382, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	383, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	384, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	385, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
-	79,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
-	386, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	387, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
-	114, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	388, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	389, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	399, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	400, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	401, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	402, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	403, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	404, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	81,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
+	405, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	406, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	116, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	407, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	408, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 12: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	390, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	409, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 14: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 15: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 16: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -32939,639 +34688,671 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 18: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 19: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 20: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	391, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	410, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 22: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	392, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	393, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	394, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	395, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	411, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	412, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	413, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	414, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 27: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 28: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 29: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
-	25,  // 30: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
-	46,  // 31: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
-	46,  // 32: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
-	45,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
-	396, // 34: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
-	397, // 35: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	399, // 36: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
-	26,  // 37: shoal.v1.Proxy.closed:type_name -> shoal.v1.ClosedPath
-	25,  // 38: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
-	30,  // 39: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
-	29,  // 40: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
-	26,  // 41: shoal.v1.ListRoutesResponse.closed:type_name -> shoal.v1.ClosedPath
-	27,  // 42: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
-	28,  // 43: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
-	27,  // 44: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
-	28,  // 45: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	400, // 46: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	402, // 47: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
-	21,  // 48: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
-	48,  // 49: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
-	48,  // 50: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
-	54,  // 51: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
-	21,  // 52: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
-	51,  // 53: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
-	20,  // 54: shoal.v1.Service.ports:type_name -> shoal.v1.Port
-	56,  // 55: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
-	21,  // 56: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
-	50,  // 57: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
-	47,  // 58: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
-	53,  // 59: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
-	24,  // 60: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
-	23,  // 61: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
-	22,  // 62: shoal.v1.Service.runs:type_name -> shoal.v1.Runs
-	403, // 63: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	404, // 64: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
-	54,  // 65: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
-	54,  // 66: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
-	60,  // 67: shoal.v1.TaskStorage.mounts:type_name -> shoal.v1.Storage
-	12,  // 68: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
-	57,  // 69: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
-	58,  // 70: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
-	20,  // 71: shoal.v1.Task.ports:type_name -> shoal.v1.Port
-	56,  // 72: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
-	59,  // 73: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
-	55,  // 74: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
-	60,  // 75: shoal.v1.Task.inherited:type_name -> shoal.v1.Storage
-	54,  // 76: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	405, // 77: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	406, // 78: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
-	6,   // 79: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	55,  // 80: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
-	63,  // 81: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	376, // 82: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
-	377, // 83: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
-	65,  // 84: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
-	66,  // 85: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
-	80,  // 86: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
-	66,  // 87: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
-	168, // 88: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
-	170, // 89: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
-	164, // 90: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	172, // 91: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	174, // 92: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	148, // 93: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	150, // 94: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	62,  // 95: shoal.v1.ChangeOwnTaskResponse.task:type_name -> shoal.v1.Task
-	114, // 96: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	1,   // 97: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 98: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
-	407, // 99: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
-	80,  // 100: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
-	85,  // 101: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	408, // 102: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	409, // 103: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
-	83,  // 104: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
-	84,  // 105: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	83,  // 106: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
-	96,  // 107: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
-	83,  // 108: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
-	84,  // 109: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	410, // 110: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
-	83,  // 111: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
-	96,  // 112: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
-	83,  // 113: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
-	83,  // 114: shoal.v1.Login.user:type_name -> shoal.v1.User
-	195, // 115: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
-	83,  // 116: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
-	83,  // 117: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
-	104, // 118: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
-	104, // 119: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
-	103, // 120: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
-	111, // 121: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
-	160, // 122: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
-	166, // 123: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
-	116, // 124: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
-	185, // 125: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	52,  // 126: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
-	62,  // 127: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 128: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
-	64,  // 129: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	411, // 130: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	412, // 131: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	413, // 132: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	414, // 133: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	79,  // 134: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
-	1,   // 135: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
-	1,   // 136: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
-	1,   // 137: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
-	415, // 138: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
-	127, // 139: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	416, // 140: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
-	126, // 141: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
-	126, // 142: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
-	126, // 143: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
-	126, // 144: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
-	126, // 145: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
-	126, // 146: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
-	139, // 147: shoal.v1.ListReceiversResponse.receivers:type_name -> shoal.v1.Receiver
-	62,  // 148: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
-	52,  // 149: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
-	62,  // 150: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
-	52,  // 151: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	254, // 152: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
-	135, // 153: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
-	185, // 154: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
-	52,  // 155: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
-	62,  // 156: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	255, // 157: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
-	136, // 158: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
-	186, // 159: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	417, // 160: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
-	54,  // 161: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
-	21,  // 162: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	52,  // 163: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
-	21,  // 164: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
-	49,  // 165: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
-	52,  // 166: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
-	52,  // 167: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
-	12,  // 168: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
-	10,  // 169: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
-	20,  // 170: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
-	62,  // 171: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
-	62,  // 172: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
-	59,  // 173: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	59,  // 174: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
-	62,  // 175: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
-	62,  // 176: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
-	16,  // 177: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
-	183, // 178: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
-	1,   // 179: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
-	11,  // 180: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
-	62,  // 181: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
-	164, // 182: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
-	148, // 183: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
-	150, // 184: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
-	172, // 185: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
-	174, // 186: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
-	62,  // 187: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	418, // 188: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
-	10,  // 189: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
-	62,  // 190: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
-	64,  // 191: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	419, // 192: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	64,  // 193: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	64,  // 194: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
-	65,  // 195: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
-	64,  // 196: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
-	64,  // 197: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
-	195, // 198: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	237, // 199: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
-	198, // 200: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
-	64,  // 201: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	420, // 202: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
-	1,   // 203: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
-	62,  // 204: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
-	62,  // 205: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
-	195, // 206: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
-	198, // 207: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
-	64,  // 208: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	421, // 209: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	421, // 210: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
-	15,  // 211: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 212: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	422, // 213: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
-	15,  // 214: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 215: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
-	15,  // 216: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
-	15,  // 217: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	15,  // 218: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
-	114, // 219: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
-	15,  // 220: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
-	15,  // 221: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
-	21,  // 222: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
-	21,  // 223: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
-	49,  // 224: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	228, // 225: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
-	21,  // 226: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
-	15,  // 227: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
-	228, // 228: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
-	227, // 229: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	423, // 230: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	62,  // 231: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 232: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	52,  // 233: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	64,  // 234: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	65,  // 235: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	27,  // 236: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	237, // 237: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	425, // 238: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	126, // 239: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	424, // 240: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
-	238, // 241: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 242: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	426, // 243: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	432, // 244: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	427, // 245: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 246: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	428, // 247: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	240, // 248: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	429, // 249: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	430, // 250: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 251: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	128, // 252: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	431, // 253: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	432, // 254: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	376, // 255: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	377, // 256: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	433, // 257: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
-	434, // 258: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	244, // 259: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	244, // 260: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	251, // 261: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	252, // 262: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	253, // 263: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	436, // 264: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	435, // 265: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	252, // 266: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	251, // 267: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	437, // 268: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	252, // 269: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	439, // 270: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	438, // 271: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	251, // 272: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	439, // 273: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	440, // 274: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	441, // 275: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	273, // 276: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	270, // 277: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
-	269, // 278: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
-	270, // 279: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
-	268, // 280: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
-	444, // 281: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
-	444, // 282: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
-	269, // 283: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
-	443, // 284: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
-	277, // 285: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	55,  // 286: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	444, // 287: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	277, // 288: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	54,  // 289: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	62,  // 290: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	283, // 291: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 292: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	62,  // 293: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	445, // 294: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	54,  // 295: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	446, // 296: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
-	155, // 297: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	447, // 298: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	448, // 299: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	449, // 300: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	452, // 301: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	453, // 302: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	454, // 303: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	455, // 304: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	300, // 305: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	54,  // 306: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 307: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	456, // 308: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	58,  // 309: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	457, // 310: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	323, // 311: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	328, // 312: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	54,  // 313: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	328, // 314: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	323, // 315: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	458, // 316: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	459, // 317: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	347, // 318: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	251, // 319: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	460, // 320: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	461, // 321: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	347, // 322: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	462, // 323: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	64,  // 324: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	367, // 325: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	64,  // 326: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	64,  // 327: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	64,  // 328: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	64,  // 329: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	463, // 330: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	464, // 331: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	465, // 332: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 333: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	398, // 334: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	401, // 335: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	58,  // 336: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	55,  // 337: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	48,  // 338: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	54,  // 339: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	61,  // 340: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
-	442, // 341: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	450, // 342: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	451, // 343: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	300, // 344: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 345: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	54,  // 346: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	114, // 347: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	116, // 348: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	118, // 349: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	120, // 350: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
-	122, // 351: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	148, // 352: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	150, // 353: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	129, // 354: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	131, // 355: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	133, // 356: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	135, // 357: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	137, // 358: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	140, // 359: shoal.v1.Control.CreateReceiver:input_type -> shoal.v1.CreateReceiverRequest
-	142, // 360: shoal.v1.Control.ListReceivers:input_type -> shoal.v1.ListReceiversRequest
-	144, // 361: shoal.v1.Control.TestReceiver:input_type -> shoal.v1.TestReceiverRequest
-	146, // 362: shoal.v1.Control.RemoveReceiver:input_type -> shoal.v1.RemoveReceiverRequest
-	156, // 363: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	158, // 364: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	160, // 365: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	162, // 366: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	164, // 367: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	166, // 368: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	168, // 369: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	170, // 370: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	172, // 371: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	174, // 372: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	213, // 373: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	215, // 374: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	217, // 375: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	219, // 376: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	221, // 377: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	223, // 378: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	225, // 379: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	254, // 380: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	256, // 381: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	31,  // 382: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	33,  // 383: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	35,  // 384: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	37,  // 385: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	39,  // 386: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	41,  // 387: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	43,  // 388: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	233, // 389: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	229, // 390: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
-	231, // 391: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
-	185, // 392: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	187, // 393: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	189, // 394: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	154, // 395: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	152, // 396: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	67,  // 397: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	71,  // 398: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	378, // 399: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	201, // 400: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	203, // 401: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	205, // 402: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	209, // 403: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 404: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	124, // 405: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	69,  // 406: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	207, // 407: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	321, // 408: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	86,  // 409: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	88,  // 410: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	90,  // 411: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	92,  // 412: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	94,  // 413: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	95,  // 414: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	97,  // 415: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	99,  // 416: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	105, // 417: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	101, // 418: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	107, // 419: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	109, // 420: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	112, // 421: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	196, // 422: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	199, // 423: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	191, // 424: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	193, // 425: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	211, // 426: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	235, // 427: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	239, // 428: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	242, // 429: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	249, // 430: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	245, // 431: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	247, // 432: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	258, // 433: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	175, // 434: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	177, // 435: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	179, // 436: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 437: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	181, // 438: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	73,  // 439: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	75,  // 440: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
-	77,  // 441: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
-	81,  // 442: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
-	324, // 443: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	326, // 444: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	329, // 445: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	331, // 446: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	333, // 447: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	334, // 448: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	336, // 449: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	338, // 450: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	340, // 451: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	342, // 452: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	344, // 453: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	345, // 454: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	286, // 455: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	288, // 456: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	348, // 457: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
-	350, // 458: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	352, // 459: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	354, // 460: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	356, // 461: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	358, // 462: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	360, // 463: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	294, // 464: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	295, // 465: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	301, // 466: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	303, // 467: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	298, // 468: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	319, // 469: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	305, // 470: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	307, // 471: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	309, // 472: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	311, // 473: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	313, // 474: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	315, // 475: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	317, // 476: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	279, // 477: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	281, // 478: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	154, // 479: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	284, // 480: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	290, // 481: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	292, // 482: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	274, // 483: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	275, // 484: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	264, // 485: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	266, // 486: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
-	271, // 487: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
-	260, // 488: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	262, // 489: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	374, // 490: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	365, // 491: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	368, // 492: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	370, // 493: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	372, // 494: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	374, // 495: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	363, // 496: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	362, // 497: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	115, // 498: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	117, // 499: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	119, // 500: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	121, // 501: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
-	123, // 502: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	149, // 503: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	151, // 504: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	130, // 505: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	132, // 506: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	134, // 507: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	136, // 508: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	138, // 509: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	141, // 510: shoal.v1.Control.CreateReceiver:output_type -> shoal.v1.CreateReceiverResponse
-	143, // 511: shoal.v1.Control.ListReceivers:output_type -> shoal.v1.ListReceiversResponse
-	145, // 512: shoal.v1.Control.TestReceiver:output_type -> shoal.v1.TestReceiverResponse
-	147, // 513: shoal.v1.Control.RemoveReceiver:output_type -> shoal.v1.RemoveReceiverResponse
-	157, // 514: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	159, // 515: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	161, // 516: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	163, // 517: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	165, // 518: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	167, // 519: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	169, // 520: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	171, // 521: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	173, // 522: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	184, // 523: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	214, // 524: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	216, // 525: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	218, // 526: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	220, // 527: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	222, // 528: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	224, // 529: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	226, // 530: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	255, // 531: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	257, // 532: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	32,  // 533: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	34,  // 534: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	36,  // 535: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	38,  // 536: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	40,  // 537: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	42,  // 538: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	44,  // 539: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	234, // 540: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	230, // 541: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
-	232, // 542: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
-	186, // 543: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	188, // 544: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	190, // 545: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	155, // 546: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	153, // 547: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	68,  // 548: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	72,  // 549: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	379, // 550: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	202, // 551: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	204, // 552: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	206, // 553: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	210, // 554: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 555: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	125, // 556: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	70,  // 557: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	208, // 558: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	322, // 559: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	87,  // 560: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	89,  // 561: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	91,  // 562: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	93,  // 563: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	96,  // 564: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	96,  // 565: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	98,  // 566: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	100, // 567: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	106, // 568: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	102, // 569: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	108, // 570: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	110, // 571: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	113, // 572: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	197, // 573: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	200, // 574: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	192, // 575: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	194, // 576: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	212, // 577: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	236, // 578: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	241, // 579: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	243, // 580: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	250, // 581: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	246, // 582: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	248, // 583: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	259, // 584: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	176, // 585: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	178, // 586: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	180, // 587: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 588: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	182, // 589: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	74,  // 590: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	76,  // 591: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
-	78,  // 592: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
-	82,  // 593: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
-	325, // 594: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	327, // 595: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	330, // 596: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	332, // 597: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	335, // 598: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	335, // 599: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	337, // 600: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	339, // 601: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	341, // 602: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	343, // 603: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	327, // 604: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	346, // 605: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	287, // 606: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	289, // 607: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	349, // 608: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
-	351, // 609: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	353, // 610: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	355, // 611: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	357, // 612: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	359, // 613: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	361, // 614: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	297, // 615: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	296, // 616: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	302, // 617: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	304, // 618: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	299, // 619: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	320, // 620: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	306, // 621: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	308, // 622: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	310, // 623: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	312, // 624: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	314, // 625: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	316, // 626: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	318, // 627: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	280, // 628: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	282, // 629: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	155, // 630: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	285, // 631: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	291, // 632: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	293, // 633: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	278, // 634: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	276, // 635: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	265, // 636: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	267, // 637: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
-	272, // 638: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
-	261, // 639: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	263, // 640: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	375, // 641: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	366, // 642: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	369, // 643: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	371, // 644: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	373, // 645: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	375, // 646: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	364, // 647: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	369, // 648: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	498, // [498:649] is the sub-list for method output_type
-	347, // [347:498] is the sub-list for method input_type
-	347, // [347:347] is the sub-list for extension type_name
-	347, // [347:347] is the sub-list for extension extendee
-	0,   // [0:347] is the sub-list for field type_name
+	27,  // 30: shoal.v1.ServiceSpec.routes:type_name -> shoal.v1.Route
+	48,  // 31: shoal.v1.ServiceSpec.update:type_name -> shoal.v1.UpdateConfig
+	48,  // 32: shoal.v1.ServiceSpec.rollback:type_name -> shoal.v1.UpdateConfig
+	47,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
+	22,  // 34: shoal.v1.ServiceSpec.volumes:type_name -> shoal.v1.VolumeSettings
+	23,  // 35: shoal.v1.VolumeSettings.backup:type_name -> shoal.v1.Backup
+	415, // 36: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
+	416, // 37: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	418, // 38: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	28,  // 39: shoal.v1.Proxy.closed:type_name -> shoal.v1.ClosedPath
+	27,  // 40: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
+	32,  // 41: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
+	31,  // 42: shoal.v1.ListRoutesResponse.routes:type_name -> shoal.v1.RouteInfo
+	28,  // 43: shoal.v1.ListRoutesResponse.closed:type_name -> shoal.v1.ClosedPath
+	29,  // 44: shoal.v1.ShowProxyResponse.proxy:type_name -> shoal.v1.Proxy
+	30,  // 45: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
+	29,  // 46: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
+	30,  // 47: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
+	419, // 48: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	421, // 49: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	21,  // 50: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
+	50,  // 51: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
+	50,  // 52: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
+	56,  // 53: shoal.v1.UpdateStatus.cause:type_name -> shoal.v1.Cause
+	21,  // 54: shoal.v1.Service.spec:type_name -> shoal.v1.ServiceSpec
+	53,  // 55: shoal.v1.Service.vips:type_name -> shoal.v1.VIPs
+	20,  // 56: shoal.v1.Service.ports:type_name -> shoal.v1.Port
+	58,  // 57: shoal.v1.Service.faults:type_name -> shoal.v1.NodeFault
+	21,  // 58: shoal.v1.Service.previous_spec:type_name -> shoal.v1.ServiceSpec
+	52,  // 59: shoal.v1.Service.update_status:type_name -> shoal.v1.UpdateStatus
+	49,  // 60: shoal.v1.Service.canary:type_name -> shoal.v1.Canary
+	55,  // 61: shoal.v1.Service.names:type_name -> shoal.v1.NameScope
+	26,  // 62: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
+	25,  // 63: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
+	24,  // 64: shoal.v1.Service.runs:type_name -> shoal.v1.Runs
+	422, // 65: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	423, // 66: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	56,  // 67: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
+	56,  // 68: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
+	62,  // 69: shoal.v1.TaskStorage.mounts:type_name -> shoal.v1.Storage
+	12,  // 70: shoal.v1.Task.spec:type_name -> shoal.v1.TaskSpec
+	59,  // 71: shoal.v1.Task.attachments:type_name -> shoal.v1.Attachment
+	60,  // 72: shoal.v1.Task.status:type_name -> shoal.v1.TaskStatus
+	20,  // 73: shoal.v1.Task.ports:type_name -> shoal.v1.Port
+	58,  // 74: shoal.v1.Task.faults:type_name -> shoal.v1.NodeFault
+	61,  // 75: shoal.v1.Task.stopping:type_name -> shoal.v1.Stopping
+	57,  // 76: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
+	62,  // 77: shoal.v1.Task.inherited:type_name -> shoal.v1.Storage
+	56,  // 78: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
+	424, // 79: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	425, // 80: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	6,   // 81: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	57,  // 82: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
+	65,  // 83: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
+	395, // 84: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	396, // 85: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	67,  // 86: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
+	68,  // 87: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
+	82,  // 88: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
+	68,  // 89: shoal.v1.UpdateClusterRequest.settings:type_name -> shoal.v1.ClusterSettings
+	170, // 90: shoal.v1.ChangeOwnTaskRequest.stop:type_name -> shoal.v1.StopTaskRequest
+	172, // 91: shoal.v1.ChangeOwnTaskRequest.start:type_name -> shoal.v1.StartTaskRequest
+	166, // 92: shoal.v1.ChangeOwnTaskRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	174, // 93: shoal.v1.ChangeOwnTaskRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	176, // 94: shoal.v1.ChangeOwnTaskRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	150, // 95: shoal.v1.ChangeOwnTaskRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	152, // 96: shoal.v1.ChangeOwnTaskRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	64,  // 97: shoal.v1.ChangeOwnTaskResponse.task:type_name -> shoal.v1.Task
+	116, // 98: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
+	1,   // 99: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 100: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
+	426, // 101: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
+	82,  // 102: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
+	87,  // 103: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
+	427, // 104: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	428, // 105: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	85,  // 106: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
+	86,  // 107: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	85,  // 108: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
+	98,  // 109: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
+	85,  // 110: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
+	86,  // 111: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
+	429, // 112: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	85,  // 113: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
+	98,  // 114: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
+	85,  // 115: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
+	85,  // 116: shoal.v1.Login.user:type_name -> shoal.v1.User
+	197, // 117: shoal.v1.Login.certificate:type_name -> shoal.v1.Certificate
+	85,  // 118: shoal.v1.ShowLoginResponse.user:type_name -> shoal.v1.User
+	85,  // 119: shoal.v1.CheckPageTokenResponse.user:type_name -> shoal.v1.User
+	106, // 120: shoal.v1.ListAuditResponse.entries:type_name -> shoal.v1.AuditEntry
+	106, // 121: shoal.v1.RecordAuditRequest.entries:type_name -> shoal.v1.AuditEntry
+	105, // 122: shoal.v1.AuthorizeRequest.actor:type_name -> shoal.v1.Actor
+	113, // 123: shoal.v1.AuthorizeResponse.images:type_name -> shoal.v1.ImageRights
+	162, // 124: shoal.v1.ReadViewRequest.services:type_name -> shoal.v1.ListServicesRequest
+	168, // 125: shoal.v1.ReadViewRequest.tasks:type_name -> shoal.v1.ListTasksRequest
+	118, // 126: shoal.v1.ReadViewRequest.networks:type_name -> shoal.v1.ListNetworksRequest
+	187, // 127: shoal.v1.ReadViewRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	54,  // 128: shoal.v1.ReadViewResponse.services:type_name -> shoal.v1.Service
+	64,  // 129: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 130: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
+	66,  // 131: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
+	430, // 132: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	431, // 133: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	432, // 134: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	433, // 135: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	81,  // 136: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
+	1,   // 137: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
+	1,   // 138: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
+	1,   // 139: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
+	434, // 140: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	129, // 141: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
+	435, // 142: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	128, // 143: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
+	128, // 144: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
+	128, // 145: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
+	128, // 146: shoal.v1.UpdateAddressResponse.address:type_name -> shoal.v1.Address
+	128, // 147: shoal.v1.MoveAddressResponse.address:type_name -> shoal.v1.Address
+	128, // 148: shoal.v1.ListAddressesResponse.addresses:type_name -> shoal.v1.Address
+	141, // 149: shoal.v1.ListReceiversResponse.receivers:type_name -> shoal.v1.Receiver
+	64,  // 150: shoal.v1.ConnectNetworkResponse.task:type_name -> shoal.v1.Task
+	54,  // 151: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
+	64,  // 152: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
+	54,  // 153: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
+	268, // 154: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	137, // 155: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
+	187, // 156: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
+	54,  // 157: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
+	64,  // 158: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
+	269, // 159: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	138, // 160: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
+	188, // 161: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
+	436, // 162: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	56,  // 163: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
+	21,  // 164: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	54,  // 165: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
+	21,  // 166: shoal.v1.UpdateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
+	51,  // 167: shoal.v1.UpdateServiceRequest.canary:type_name -> shoal.v1.CanaryRequest
+	54,  // 168: shoal.v1.UpdateServiceResponse.service:type_name -> shoal.v1.Service
+	54,  // 169: shoal.v1.ListServicesResponse.services:type_name -> shoal.v1.Service
+	12,  // 170: shoal.v1.CreateTaskRequest.spec:type_name -> shoal.v1.TaskSpec
+	10,  // 171: shoal.v1.CreateTaskRequest.networks:type_name -> shoal.v1.NetworkAttachment
+	20,  // 172: shoal.v1.CreateTaskRequest.ports:type_name -> shoal.v1.Port
+	64,  // 173: shoal.v1.CreateTaskResponse.task:type_name -> shoal.v1.Task
+	64,  // 174: shoal.v1.ListTasksResponse.tasks:type_name -> shoal.v1.Task
+	61,  // 175: shoal.v1.StopTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	61,  // 176: shoal.v1.StartTaskRequest.stopping:type_name -> shoal.v1.Stopping
+	64,  // 177: shoal.v1.StartTaskResponse.task:type_name -> shoal.v1.Task
+	64,  // 178: shoal.v1.RenameTaskResponse.task:type_name -> shoal.v1.Task
+	16,  // 179: shoal.v1.UpdateTaskRequest.resources:type_name -> shoal.v1.Resources
+	185, // 180: shoal.v1.UpdateTaskRequest.attached:type_name -> shoal.v1.Attached
+	1,   // 181: shoal.v1.ListAttachableResponse.networks:type_name -> shoal.v1.Network
+	11,  // 182: shoal.v1.ListAttachedRequest.owner:type_name -> shoal.v1.Owner
+	64,  // 183: shoal.v1.ListAttachedResponse.tasks:type_name -> shoal.v1.Task
+	166, // 184: shoal.v1.ChangeAttachedRequest.create:type_name -> shoal.v1.CreateTaskRequest
+	150, // 185: shoal.v1.ChangeAttachedRequest.connect:type_name -> shoal.v1.ConnectNetworkRequest
+	152, // 186: shoal.v1.ChangeAttachedRequest.disconnect:type_name -> shoal.v1.DisconnectNetworkRequest
+	174, // 187: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
+	176, // 188: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
+	64,  // 189: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
+	437, // 190: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	10,  // 191: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
+	64,  // 192: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
+	66,  // 193: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
+	438, // 194: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	66,  // 195: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	66,  // 196: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
+	67,  // 197: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
+	66,  // 198: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
+	66,  // 199: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
+	197, // 200: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
+	239, // 201: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	200, // 202: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
+	66,  // 203: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
+	439, // 204: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	1,   // 205: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
+	64,  // 206: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
+	64,  // 207: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
+	197, // 208: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
+	200, // 209: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
+	66,  // 210: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
+	440, // 211: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	440, // 212: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	15,  // 213: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 214: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
+	441, // 215: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	15,  // 216: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 217: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
+	15,  // 218: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
+	15,  // 219: shoal.v1.ListBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	15,  // 220: shoal.v1.TaskBlobsResponse.blobs:type_name -> shoal.v1.Blob
+	116, // 221: shoal.v1.Change.create_network:type_name -> shoal.v1.CreateNetworkRequest
+	15,  // 222: shoal.v1.Change.create_blob:type_name -> shoal.v1.Blob
+	15,  // 223: shoal.v1.Change.replace_blob:type_name -> shoal.v1.Blob
+	21,  // 224: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
+	21,  // 225: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
+	51,  // 226: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
+	230, // 227: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
+	21,  // 228: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
+	15,  // 229: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
+	230, // 230: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
+	229, // 231: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	442, // 232: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	64,  // 233: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 234: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	54,  // 235: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	66,  // 236: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	67,  // 237: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	29,  // 238: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	239, // 239: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	444, // 240: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	128, // 241: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	443, // 242: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
+	240, // 243: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 244: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	445, // 245: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	451, // 246: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	446, // 247: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 248: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	447, // 249: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	242, // 250: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	448, // 251: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	449, // 252: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 253: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	130, // 254: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	450, // 255: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	451, // 256: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	395, // 257: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	396, // 258: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	452, // 259: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
+	453, // 260: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	246, // 261: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	246, // 262: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	256, // 263: shoal.v1.Standby.report:type_name -> shoal.v1.StandbyReport
+	23,  // 264: shoal.v1.BackupStatus.backup:type_name -> shoal.v1.Backup
+	23,  // 265: shoal.v1.SetManagersBackupRequest.backup:type_name -> shoal.v1.Backup
+	23,  // 266: shoal.v1.ListBackupsRequest.from:type_name -> shoal.v1.Backup
+	264, // 267: shoal.v1.ListBackupsResponse.backups:type_name -> shoal.v1.SavedBackup
+	23,  // 268: shoal.v1.RestoreBackupRequest.from:type_name -> shoal.v1.Backup
+	264, // 269: shoal.v1.RestoreBackupResponse.restored:type_name -> shoal.v1.SavedBackup
+	253, // 270: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	254, // 271: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	267, // 272: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	455, // 273: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	454, // 274: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	255, // 275: shoal.v1.ListVolumesResponse.standbys:type_name -> shoal.v1.Standby
+	257, // 276: shoal.v1.ListVolumesResponse.backups:type_name -> shoal.v1.BackupStatus
+	254, // 277: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	253, // 278: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	456, // 279: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	256, // 280: shoal.v1.SyncVolumesRequest.standbys:type_name -> shoal.v1.StandbyReport
+	254, // 281: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	458, // 282: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	457, // 283: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	253, // 284: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	458, // 285: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	255, // 286: shoal.v1.SyncVolumesResponse.standbys:type_name -> shoal.v1.Standby
+	459, // 287: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	460, // 288: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	287, // 289: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	284, // 290: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
+	283, // 291: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
+	284, // 292: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
+	282, // 293: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
+	463, // 294: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
+	463, // 295: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
+	283, // 296: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
+	462, // 297: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
+	291, // 298: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	57,  // 299: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	463, // 300: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	291, // 301: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	56,  // 302: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	64,  // 303: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	297, // 304: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 305: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	64,  // 306: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	464, // 307: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	56,  // 308: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	465, // 309: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	157, // 310: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	466, // 311: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	467, // 312: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	468, // 313: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	471, // 314: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	472, // 315: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	473, // 316: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	474, // 317: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	314, // 318: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	56,  // 319: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 320: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	475, // 321: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	60,  // 322: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	476, // 323: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	337, // 324: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	342, // 325: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	56,  // 326: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	342, // 327: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	337, // 328: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	477, // 329: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	478, // 330: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	361, // 331: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	253, // 332: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	479, // 333: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	480, // 334: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	361, // 335: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	481, // 336: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	482, // 337: shoal.v1.StandbyReadRequest.has:type_name -> shoal.v1.StandbyReadRequest.HasEntry
+	483, // 338: shoal.v1.StandbyContents.labels:type_name -> shoal.v1.StandbyContents.LabelsEntry
+	484, // 339: shoal.v1.StandbyReadResponse.outcome:type_name -> shoal.v1.StandbyReadResponse.Outcome
+	264, // 340: shoal.v1.ResticResponse.backups:type_name -> shoal.v1.SavedBackup
+	66,  // 341: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	386, // 342: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	66,  // 343: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	66,  // 344: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	66,  // 345: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	66,  // 346: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	486, // 347: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	487, // 348: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	488, // 349: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 350: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	417, // 351: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	420, // 352: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	60,  // 353: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	57,  // 354: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	50,  // 355: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	56,  // 356: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	63,  // 357: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
+	461, // 358: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	469, // 359: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	470, // 360: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	314, // 361: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 362: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	377, // 363: shoal.v1.StandbyReadRequest.HasEntry.value:type_name -> shoal.v1.StandbyContents
+	485, // 364: shoal.v1.StandbyReadResponse.Outcome.has:type_name -> shoal.v1.StandbyReadResponse.Outcome.HasEntry
+	377, // 365: shoal.v1.StandbyReadResponse.Outcome.HasEntry.value:type_name -> shoal.v1.StandbyContents
+	56,  // 366: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	116, // 367: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	118, // 368: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	120, // 369: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	122, // 370: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
+	124, // 371: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	150, // 372: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	152, // 373: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	131, // 374: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	133, // 375: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	135, // 376: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	137, // 377: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	139, // 378: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	142, // 379: shoal.v1.Control.CreateReceiver:input_type -> shoal.v1.CreateReceiverRequest
+	144, // 380: shoal.v1.Control.ListReceivers:input_type -> shoal.v1.ListReceiversRequest
+	146, // 381: shoal.v1.Control.TestReceiver:input_type -> shoal.v1.TestReceiverRequest
+	148, // 382: shoal.v1.Control.RemoveReceiver:input_type -> shoal.v1.RemoveReceiverRequest
+	158, // 383: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	160, // 384: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	162, // 385: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	164, // 386: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	166, // 387: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	168, // 388: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	170, // 389: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	172, // 390: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	174, // 391: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	176, // 392: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	215, // 393: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	217, // 394: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	219, // 395: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	221, // 396: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	223, // 397: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	225, // 398: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	227, // 399: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	268, // 400: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	270, // 401: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	258, // 402: shoal.v1.Control.SetManagersBackup:input_type -> shoal.v1.SetManagersBackupRequest
+	260, // 403: shoal.v1.Control.RunBackup:input_type -> shoal.v1.RunBackupRequest
+	262, // 404: shoal.v1.Control.ListBackups:input_type -> shoal.v1.ListBackupsRequest
+	265, // 405: shoal.v1.Control.RestoreBackup:input_type -> shoal.v1.RestoreBackupRequest
+	33,  // 406: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	35,  // 407: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	37,  // 408: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	39,  // 409: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	41,  // 410: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	43,  // 411: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	45,  // 412: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	235, // 413: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	231, // 414: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
+	233, // 415: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
+	187, // 416: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	189, // 417: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	191, // 418: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	156, // 419: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	154, // 420: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	69,  // 421: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	73,  // 422: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	397, // 423: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	203, // 424: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	205, // 425: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	207, // 426: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	211, // 427: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 428: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	126, // 429: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	71,  // 430: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	209, // 431: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	335, // 432: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	88,  // 433: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	90,  // 434: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	92,  // 435: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	94,  // 436: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	96,  // 437: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	97,  // 438: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	99,  // 439: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	101, // 440: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	107, // 441: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	103, // 442: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	109, // 443: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	111, // 444: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	114, // 445: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	198, // 446: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	201, // 447: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	193, // 448: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	195, // 449: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	213, // 450: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	237, // 451: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	241, // 452: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	244, // 453: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	251, // 454: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	247, // 455: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	249, // 456: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	272, // 457: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	177, // 458: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	179, // 459: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	181, // 460: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 461: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	183, // 462: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	75,  // 463: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	77,  // 464: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
+	79,  // 465: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
+	83,  // 466: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
+	338, // 467: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	340, // 468: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	343, // 469: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	345, // 470: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	347, // 471: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	348, // 472: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	350, // 473: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	352, // 474: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	354, // 475: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	356, // 476: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	358, // 477: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	359, // 478: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	300, // 479: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	302, // 480: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	362, // 481: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
+	364, // 482: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	366, // 483: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	368, // 484: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	370, // 485: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	372, // 486: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	374, // 487: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	376, // 488: shoal.v1.Node.StandbyRead:input_type -> shoal.v1.StandbyReadRequest
+	379, // 489: shoal.v1.Node.Restic:input_type -> shoal.v1.ResticRequest
+	308, // 490: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	309, // 491: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	315, // 492: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	317, // 493: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	312, // 494: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	333, // 495: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	319, // 496: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	321, // 497: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	323, // 498: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	325, // 499: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	327, // 500: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	329, // 501: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	331, // 502: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	293, // 503: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	295, // 504: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	156, // 505: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	298, // 506: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	304, // 507: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	306, // 508: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	288, // 509: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	289, // 510: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	278, // 511: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	280, // 512: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
+	285, // 513: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
+	274, // 514: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	276, // 515: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	393, // 516: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	384, // 517: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	387, // 518: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	389, // 519: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	391, // 520: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	393, // 521: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	382, // 522: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	381, // 523: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	117, // 524: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	119, // 525: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	121, // 526: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	123, // 527: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
+	125, // 528: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	151, // 529: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	153, // 530: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	132, // 531: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	134, // 532: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	136, // 533: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	138, // 534: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	140, // 535: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	143, // 536: shoal.v1.Control.CreateReceiver:output_type -> shoal.v1.CreateReceiverResponse
+	145, // 537: shoal.v1.Control.ListReceivers:output_type -> shoal.v1.ListReceiversResponse
+	147, // 538: shoal.v1.Control.TestReceiver:output_type -> shoal.v1.TestReceiverResponse
+	149, // 539: shoal.v1.Control.RemoveReceiver:output_type -> shoal.v1.RemoveReceiverResponse
+	159, // 540: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	161, // 541: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	163, // 542: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	165, // 543: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	167, // 544: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	169, // 545: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	171, // 546: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	173, // 547: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	175, // 548: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	186, // 549: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	216, // 550: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	218, // 551: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	220, // 552: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	222, // 553: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	224, // 554: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	226, // 555: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	228, // 556: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	269, // 557: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	271, // 558: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	259, // 559: shoal.v1.Control.SetManagersBackup:output_type -> shoal.v1.SetManagersBackupResponse
+	261, // 560: shoal.v1.Control.RunBackup:output_type -> shoal.v1.RunBackupResponse
+	263, // 561: shoal.v1.Control.ListBackups:output_type -> shoal.v1.ListBackupsResponse
+	266, // 562: shoal.v1.Control.RestoreBackup:output_type -> shoal.v1.RestoreBackupResponse
+	34,  // 563: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	36,  // 564: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	38,  // 565: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	40,  // 566: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	42,  // 567: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	44,  // 568: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	46,  // 569: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	236, // 570: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	232, // 571: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
+	234, // 572: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
+	188, // 573: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	190, // 574: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	192, // 575: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	157, // 576: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	155, // 577: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	70,  // 578: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	74,  // 579: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	398, // 580: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	204, // 581: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	206, // 582: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	208, // 583: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	212, // 584: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 585: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	127, // 586: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	72,  // 587: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	210, // 588: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	336, // 589: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	89,  // 590: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	91,  // 591: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	93,  // 592: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	95,  // 593: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	98,  // 594: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	98,  // 595: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	100, // 596: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	102, // 597: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	108, // 598: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	104, // 599: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	110, // 600: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	112, // 601: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	115, // 602: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	199, // 603: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	202, // 604: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	194, // 605: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	196, // 606: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	214, // 607: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	238, // 608: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	243, // 609: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	245, // 610: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	252, // 611: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	248, // 612: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	250, // 613: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	273, // 614: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	178, // 615: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	180, // 616: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	182, // 617: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 618: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	184, // 619: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	76,  // 620: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	78,  // 621: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	80,  // 622: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	84,  // 623: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	339, // 624: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	341, // 625: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	344, // 626: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	346, // 627: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	349, // 628: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	349, // 629: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	351, // 630: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	353, // 631: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	355, // 632: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	357, // 633: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	341, // 634: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	360, // 635: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	301, // 636: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	303, // 637: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	363, // 638: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
+	365, // 639: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	367, // 640: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	369, // 641: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	371, // 642: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	373, // 643: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	375, // 644: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	378, // 645: shoal.v1.Node.StandbyRead:output_type -> shoal.v1.StandbyReadResponse
+	380, // 646: shoal.v1.Node.Restic:output_type -> shoal.v1.ResticResponse
+	311, // 647: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	310, // 648: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	316, // 649: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	318, // 650: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	313, // 651: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	334, // 652: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	320, // 653: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	322, // 654: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	324, // 655: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	326, // 656: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	328, // 657: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	330, // 658: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	332, // 659: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	294, // 660: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	296, // 661: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	157, // 662: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	299, // 663: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	305, // 664: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	307, // 665: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	292, // 666: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	290, // 667: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	279, // 668: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	281, // 669: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
+	286, // 670: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
+	275, // 671: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	277, // 672: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	394, // 673: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	385, // 674: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	388, // 675: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	390, // 676: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	392, // 677: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	394, // 678: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	383, // 679: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	388, // 680: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	524, // [524:681] is the sub-list for method output_type
+	367, // [367:524] is the sub-list for method input_type
+	367, // [367:367] is the sub-list for extension type_name
+	367, // [367:367] is the sub-list for extension extendee
+	0,   // [0:367] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -33579,12 +35360,12 @@ func file_shoal_v1_shoal_proto_init() {
 	if File_shoal_v1_shoal_proto != nil {
 		return
 	}
-	file_shoal_v1_shoal_proto_msgTypes[48].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[58].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[65].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[50].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[60].OneofWrappers = []any{}
 	file_shoal_v1_shoal_proto_msgTypes[67].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[70].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[72].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[69].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[72].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{
 		(*ChangeOwnTaskRequest_Stop)(nil),
 		(*ChangeOwnTaskRequest_Start)(nil),
 		(*ChangeOwnTaskRequest_Create)(nil),
@@ -33593,19 +35374,19 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeOwnTaskRequest_Connect)(nil),
 		(*ChangeOwnTaskRequest_Disconnect)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[74].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[76].OneofWrappers = []any{
 		(*ChangeOwnNetworkRequest_Create)(nil),
 		(*ChangeOwnNetworkRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[111].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[113].OneofWrappers = []any{
 		(*ReadViewRequest_Services)(nil),
 		(*ReadViewRequest_Tasks)(nil),
 		(*ReadViewRequest_Networks)(nil),
 		(*ReadViewRequest_Nodes)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[157].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[173].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[178].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[159].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[175].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[180].OneofWrappers = []any{
 		(*ChangeAttachedRequest_Create)(nil),
 		(*ChangeAttachedRequest_Connect)(nil),
 		(*ChangeAttachedRequest_Disconnect)(nil),
@@ -33613,40 +35394,42 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Update)(nil),
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[186].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[235].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[293].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[188].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[237].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[255].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[307].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[296].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[310].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[300].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[314].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[301].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[315].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[371].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[446].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[360].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[390].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[465].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   465,
+			NumMessages:   488,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

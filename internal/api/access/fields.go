@@ -37,7 +37,7 @@ type Field struct {
 var specFields = map[protoreflect.Name]map[Field]string{
 	"ServiceSpec": {
 		{Checked, Discovery}: "name labels networks ports",
-		{Checked, Viewable}:  "routes egress attach",
+		{Checked, Viewable}:  "routes egress attach volumes",
 		{Free, Discovery}:    "replicas endpoint_mode task mode max_concurrent",
 		{Free, Viewable}: "constraints restart_delay_ms restart_max listen_timeout_ms update rollback force_update " +
 			"spread max_per_node restart_condition restart_window_ms platforms allow_from allow_to balance " +
@@ -88,10 +88,12 @@ var specFields = map[protoreflect.Name]map[Field]string{
 	"HealthCheck": {
 		{Free, Viewable}: "command interval_ms timeout_ms start_period_ms start_interval_ms retries exec disabled",
 	},
-	"UpdateConfig": {{Free, Viewable}: "parallelism delay_ms monitor_ms max_failure_ratio failure_action order overlap"},
-	"Balance":      {{Free, Viewable}: "mode affinity_ms weight prefer"},
-	"AskedNetwork": {{Free, Discovery}: "attachable options bare_subnets"},
-	"Owner":        {{Admin, Viewable}: "kind id netns"},
+	"UpdateConfig":   {{Free, Viewable}: "parallelism delay_ms monitor_ms max_failure_ratio failure_action order overlap"},
+	"Balance":        {{Free, Viewable}: "mode affinity_ms weight prefer"},
+	"VolumeSettings": {{Checked, Viewable}: "name standby_ms auto_failover backup"},
+	"Backup":         {{Checked, Viewable}: "schedule repository secret keep"},
+	"AskedNetwork":   {{Free, Discovery}: "attachable options bare_subnets"},
+	"Owner":          {{Admin, Viewable}: "kind id netns"},
 	"CreateNetworkRequest": {
 		{Checked, Viewable}: "name driver labels subnets id engine",
 		{Free, Viewable}:    "gateways ip_ranges mtu internal options policy unattachable reserved ipv4 ipv6 ipam_options asked",
@@ -107,6 +109,8 @@ var otherFields = map[protoreflect.FullName]See{
 	"shoal.v1.ClusterSettings.docker":        Private,
 	"shoal.v1.Volume.options":                Private,
 	"shoal.v1.LocalTask.Check.output":        Private,
+	"shoal.v1.ListVolumesResponse.standbys":  Viewable,
+	"shoal.v1.ListVolumesResponse.backups":   Viewable,
 	"shoal.v1.Service.previous_spec":         Viewable,
 	"shoal.v1.Service.outside":               Viewable,
 	"shoal.v1.Service.canary":                Viewable,

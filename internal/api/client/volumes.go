@@ -64,13 +64,17 @@ func MoveLine(m *shoalv1.VolumeMove) string {
 	case spec.MoveStopping:
 		what = "stopping what uses it on " + m.FromName
 	case spec.MoveFinishing:
-		what = "copying and verifying the last changes"
+		if what = "copying and verifying the last changes"; m.GetFailover() {
+			what = "taking the standby on " + m.GetToName()
+		}
 	case spec.MoveStarting:
 		what = "starting what uses it on " + m.ToName
 	case spec.MoveRemoving:
 		what = "removing the old copy on " + m.FromName
 	case spec.MoveDone:
-		what = strings.TrimSuffix("on "+m.ToName+"; "+m.Message, "; ")
+		if what = strings.TrimSuffix("on "+m.ToName+"; "+m.Message, "; "); m.GetLossless() {
+			what += "; " + m.GetFromName() + " has sent its last changes, so nothing was lost"
+		}
 	default:
 		what = fmt.Sprintf("the move to %s failed: %s", m.GetToName(), m.GetMessage())
 	}

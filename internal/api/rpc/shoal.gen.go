@@ -48,6 +48,10 @@ const (
 	ControlRenewLeasesProcedure       = "/shoal.v1.Control/RenewLeases"
 	ControlListVolumesProcedure       = "/shoal.v1.Control/ListVolumes"
 	ControlMoveVolumeProcedure        = "/shoal.v1.Control/MoveVolume"
+	ControlSetManagersBackupProcedure = "/shoal.v1.Control/SetManagersBackup"
+	ControlRunBackupProcedure         = "/shoal.v1.Control/RunBackup"
+	ControlListBackupsProcedure       = "/shoal.v1.Control/ListBackups"
+	ControlRestoreBackupProcedure     = "/shoal.v1.Control/RestoreBackup"
 	ControlListRoutesProcedure        = "/shoal.v1.Control/ListRoutes"
 	ControlRenewRouteProcedure        = "/shoal.v1.Control/RenewRoute"
 	ControlShowProxyProcedure         = "/shoal.v1.Control/ShowProxy"
@@ -160,6 +164,14 @@ type ControlClient interface {
 	ListVolumes(ctx context.Context, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(ctx context.Context, req *shoalv1.MoveVolumeRequest) (*shoalv1.MoveVolumeResponse, error)
+	// SetManagersBackup sets or ends the backups of the managers' state. Those of a volume are in its service's spec.
+	SetManagersBackup(ctx context.Context, req *shoalv1.SetManagersBackupRequest) (*shoalv1.SetManagersBackupResponse, error)
+	// RunBackup asks for a backup now. ListVolumes tells how it has ended.
+	RunBackup(ctx context.Context, req *shoalv1.RunBackupRequest) (*shoalv1.RunBackupResponse, error)
+	// ListBackups returns what a repository has of a volume, or of the managers' state.
+	ListBackups(ctx context.Context, req *shoalv1.ListBackupsRequest) (*shoalv1.ListBackupsResponse, error)
+	// RestoreBackup replaces the files of a volume by those of a backup.
+	RestoreBackup(ctx context.Context, req *shoalv1.RestoreBackupRequest) (*shoalv1.RestoreBackupResponse, error)
 	// ListRoutes lists the routes of services, with their certificates.
 	ListRoutes(ctx context.Context, req *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error)
 	// RenewRoute has a host's certificate ordered now. ListRoutes tells the outcome.
@@ -406,6 +418,22 @@ func (c *callerOfControl) ListVolumes(ctx context.Context, req *shoalv1.ListVolu
 
 func (c *callerOfControl) MoveVolume(ctx context.Context, req *shoalv1.MoveVolumeRequest) (*shoalv1.MoveVolumeResponse, error) {
 	return as[*shoalv1.MoveVolumeResponse](c.c.unary(ctx, "MoveVolume", req))
+}
+
+func (c *callerOfControl) SetManagersBackup(ctx context.Context, req *shoalv1.SetManagersBackupRequest) (*shoalv1.SetManagersBackupResponse, error) {
+	return as[*shoalv1.SetManagersBackupResponse](c.c.unary(ctx, "SetManagersBackup", req))
+}
+
+func (c *callerOfControl) RunBackup(ctx context.Context, req *shoalv1.RunBackupRequest) (*shoalv1.RunBackupResponse, error) {
+	return as[*shoalv1.RunBackupResponse](c.c.unary(ctx, "RunBackup", req))
+}
+
+func (c *callerOfControl) ListBackups(ctx context.Context, req *shoalv1.ListBackupsRequest) (*shoalv1.ListBackupsResponse, error) {
+	return as[*shoalv1.ListBackupsResponse](c.c.unary(ctx, "ListBackups", req))
+}
+
+func (c *callerOfControl) RestoreBackup(ctx context.Context, req *shoalv1.RestoreBackupRequest) (*shoalv1.RestoreBackupResponse, error) {
+	return as[*shoalv1.RestoreBackupResponse](c.c.unary(ctx, "RestoreBackup", req))
 }
 
 func (c *callerOfControl) ListRoutes(ctx context.Context, req *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error) {
@@ -689,6 +717,10 @@ type ControlHandler interface {
 	RenewLeases(context.Context, *shoalv1.RenewLeasesRequest) (*shoalv1.RenewLeasesResponse, error)
 	ListVolumes(context.Context, *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error)
 	MoveVolume(context.Context, *shoalv1.MoveVolumeRequest) (*shoalv1.MoveVolumeResponse, error)
+	SetManagersBackup(context.Context, *shoalv1.SetManagersBackupRequest) (*shoalv1.SetManagersBackupResponse, error)
+	RunBackup(context.Context, *shoalv1.RunBackupRequest) (*shoalv1.RunBackupResponse, error)
+	ListBackups(context.Context, *shoalv1.ListBackupsRequest) (*shoalv1.ListBackupsResponse, error)
+	RestoreBackup(context.Context, *shoalv1.RestoreBackupRequest) (*shoalv1.RestoreBackupResponse, error)
 	ListRoutes(context.Context, *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error)
 	RenewRoute(context.Context, *shoalv1.RenewRouteRequest) (*shoalv1.RenewRouteResponse, error)
 	ShowProxy(context.Context, *shoalv1.ShowProxyRequest) (*shoalv1.ShowProxyResponse, error)
@@ -790,6 +822,10 @@ func NewControlHandler(h ControlHandler, options ...connect.HandlerOption) (stri
 	serveUnary(s, "RenewLeases", h.RenewLeases)
 	serveUnary(s, "ListVolumes", h.ListVolumes)
 	serveUnary(s, "MoveVolume", h.MoveVolume)
+	serveUnary(s, "SetManagersBackup", h.SetManagersBackup)
+	serveUnary(s, "RunBackup", h.RunBackup)
+	serveUnary(s, "ListBackups", h.ListBackups)
+	serveUnary(s, "RestoreBackup", h.RestoreBackup)
 	serveUnary(s, "ListRoutes", h.ListRoutes)
 	serveUnary(s, "RenewRoute", h.RenewRoute)
 	serveUnary(s, "ShowProxy", h.ShowProxy)
@@ -995,6 +1031,22 @@ func (UnimplementedControlHandler) ListVolumes(context.Context, *shoalv1.ListVol
 
 func (UnimplementedControlHandler) MoveVolume(context.Context, *shoalv1.MoveVolumeRequest) (*shoalv1.MoveVolumeResponse, error) {
 	return nil, unimplemented("shoal.v1.Control.MoveVolume")
+}
+
+func (UnimplementedControlHandler) SetManagersBackup(context.Context, *shoalv1.SetManagersBackupRequest) (*shoalv1.SetManagersBackupResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.SetManagersBackup")
+}
+
+func (UnimplementedControlHandler) RunBackup(context.Context, *shoalv1.RunBackupRequest) (*shoalv1.RunBackupResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.RunBackup")
+}
+
+func (UnimplementedControlHandler) ListBackups(context.Context, *shoalv1.ListBackupsRequest) (*shoalv1.ListBackupsResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.ListBackups")
+}
+
+func (UnimplementedControlHandler) RestoreBackup(context.Context, *shoalv1.RestoreBackupRequest) (*shoalv1.RestoreBackupResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.RestoreBackup")
 }
 
 func (UnimplementedControlHandler) ListRoutes(context.Context, *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error) {
@@ -1264,6 +1316,8 @@ const (
 	NodeVolumeExportProcedure  = "/shoal.v1.Node/VolumeExport"
 	NodeVolumeImportProcedure  = "/shoal.v1.Node/VolumeImport"
 	NodeVolumeReadProcedure    = "/shoal.v1.Node/VolumeRead"
+	NodeStandbyReadProcedure   = "/shoal.v1.Node/StandbyRead"
+	NodeResticProcedure        = "/shoal.v1.Node/Restic"
 	NodeExecProcedure          = "/shoal.v1.Node/Exec"
 	NodeSignalProcedure        = "/shoal.v1.Node/Signal"
 	NodeCopyProcedure          = "/shoal.v1.Node/Copy"
@@ -1325,6 +1379,10 @@ type NodeClient interface {
 	VolumeImport(ctx context.Context) ClientStreamForClient[shoalv1.VolumeImportRequest, shoalv1.VolumeImportResponse]
 	// VolumeRead sends the changes of a volume to the node that it is moved to.
 	VolumeRead(ctx context.Context) BidiStreamForClient[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]
+	// StandbyRead sends the changes of a replica's volumes, up to one moment, to the node of their standby.
+	StandbyRead(ctx context.Context) BidiStreamForClient[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse]
+	// Restic has the node run restic for the leader.
+	Restic(ctx context.Context, req *shoalv1.ResticRequest) (*shoalv1.ResticResponse, error)
 	Exec(ctx context.Context) BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse]
 	// Signal sends a signal to what Exec runs, or is attached to. In the stream of Exec it would
 	// wait behind input that the program doesn't read.
@@ -1472,6 +1530,14 @@ func (c *callerOfNode) VolumeRead(ctx context.Context) BidiStreamForClient[shoal
 	return callBidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse](ctx, c.c, "VolumeRead")
 }
 
+func (c *callerOfNode) StandbyRead(ctx context.Context) BidiStreamForClient[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse] {
+	return callBidiStream[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse](ctx, c.c, "StandbyRead")
+}
+
+func (c *callerOfNode) Restic(ctx context.Context, req *shoalv1.ResticRequest) (*shoalv1.ResticResponse, error) {
+	return as[*shoalv1.ResticResponse](c.c.unary(ctx, "Restic", req))
+}
+
 func (c *callerOfNode) Exec(ctx context.Context) BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse] {
 	return callBidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse](ctx, c.c, "Exec")
 }
@@ -1603,6 +1669,8 @@ type NodeHandler interface {
 	VolumeExport(context.Context, *shoalv1.VolumeExportRequest, ServerStream[shoalv1.VolumeExportResponse]) error
 	VolumeImport(context.Context, ClientStream[shoalv1.VolumeImportRequest]) (*shoalv1.VolumeImportResponse, error)
 	VolumeRead(context.Context, BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error
+	StandbyRead(context.Context, BidiStream[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse]) error
+	Restic(context.Context, *shoalv1.ResticRequest) (*shoalv1.ResticResponse, error)
 	Exec(context.Context, BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error
 	Signal(context.Context, *shoalv1.SignalRequest) (*shoalv1.SignalResponse, error)
 	Copy(context.Context, BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) error
@@ -1656,6 +1724,8 @@ func NewNodeHandler(h NodeHandler, options ...connect.HandlerOption) (string, ht
 	serveServerStream(s, "VolumeExport", h.VolumeExport)
 	serveClientStream(s, "VolumeImport", h.VolumeImport)
 	serveBidiStream(s, "VolumeRead", h.VolumeRead)
+	serveBidiStream(s, "StandbyRead", h.StandbyRead)
+	serveUnary(s, "Restic", h.Restic)
 	serveBidiStream(s, "Exec", h.Exec)
 	serveUnary(s, "Signal", h.Signal)
 	serveBidiStream(s, "Copy", h.Copy)
@@ -1771,6 +1841,14 @@ func (UnimplementedNodeHandler) VolumeImport(context.Context, ClientStream[shoal
 
 func (UnimplementedNodeHandler) VolumeRead(context.Context, BidiStream[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]) error {
 	return unimplemented("shoal.v1.Node.VolumeRead")
+}
+
+func (UnimplementedNodeHandler) StandbyRead(context.Context, BidiStream[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse]) error {
+	return unimplemented("shoal.v1.Node.StandbyRead")
+}
+
+func (UnimplementedNodeHandler) Restic(context.Context, *shoalv1.ResticRequest) (*shoalv1.ResticResponse, error) {
+	return nil, unimplemented("shoal.v1.Node.Restic")
 }
 
 func (UnimplementedNodeHandler) Exec(context.Context, BidiStream[shoalv1.ExecRequest, shoalv1.ExecResponse]) error {

@@ -60,6 +60,14 @@ type ControlClient interface {
 	ListVolumes(ctx context.Context, req *connect.Request[shoalv1.ListVolumesRequest]) (*connect.Response[shoalv1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error)
+	// SetManagersBackup sets or ends the backups of the managers' state. Those of a volume are in its service's spec.
+	SetManagersBackup(ctx context.Context, req *connect.Request[shoalv1.SetManagersBackupRequest]) (*connect.Response[shoalv1.SetManagersBackupResponse], error)
+	// RunBackup asks for a backup now. ListVolumes tells how it has ended.
+	RunBackup(ctx context.Context, req *connect.Request[shoalv1.RunBackupRequest]) (*connect.Response[shoalv1.RunBackupResponse], error)
+	// ListBackups returns what a repository has of a volume, or of the managers' state.
+	ListBackups(ctx context.Context, req *connect.Request[shoalv1.ListBackupsRequest]) (*connect.Response[shoalv1.ListBackupsResponse], error)
+	// RestoreBackup replaces the files of a volume by those of a backup.
+	RestoreBackup(ctx context.Context, req *connect.Request[shoalv1.RestoreBackupRequest]) (*connect.Response[shoalv1.RestoreBackupResponse], error)
 	// ListRoutes lists the routes of services, with their certificates.
 	ListRoutes(ctx context.Context, req *connect.Request[shoalv1.ListRoutesRequest]) (*connect.Response[shoalv1.ListRoutesResponse], error)
 	// RenewRoute has a host's certificate ordered now. ListRoutes tells the outcome.
@@ -516,6 +524,46 @@ func (c *typedControl) ListVolumes(ctx context.Context, req *connect.Request[sho
 func (c *typedControl) MoveVolume(ctx context.Context, req *connect.Request[shoalv1.MoveVolumeRequest]) (*connect.Response[shoalv1.MoveVolumeResponse], error) {
 	resp := &connect.Response[shoalv1.MoveVolumeResponse]{}
 	msg, err := c.to.MoveVolume(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) SetManagersBackup(ctx context.Context, req *connect.Request[shoalv1.SetManagersBackupRequest]) (*connect.Response[shoalv1.SetManagersBackupResponse], error) {
+	resp := &connect.Response[shoalv1.SetManagersBackupResponse]{}
+	msg, err := c.to.SetManagersBackup(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) RunBackup(ctx context.Context, req *connect.Request[shoalv1.RunBackupRequest]) (*connect.Response[shoalv1.RunBackupResponse], error) {
+	resp := &connect.Response[shoalv1.RunBackupResponse]{}
+	msg, err := c.to.RunBackup(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) ListBackups(ctx context.Context, req *connect.Request[shoalv1.ListBackupsRequest]) (*connect.Response[shoalv1.ListBackupsResponse], error) {
+	resp := &connect.Response[shoalv1.ListBackupsResponse]{}
+	msg, err := c.to.ListBackups(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) RestoreBackup(ctx context.Context, req *connect.Request[shoalv1.RestoreBackupRequest]) (*connect.Response[shoalv1.RestoreBackupResponse], error) {
+	resp := &connect.Response[shoalv1.RestoreBackupResponse]{}
+	msg, err := c.to.RestoreBackup(sending(ctx, req, resp), req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -1454,6 +1502,42 @@ func (c *plainControl) MoveVolume(ctx context.Context, msg *shoalv1.MoveVolumeRe
 	return resp.Msg, err
 }
 
+func (c *plainControl) SetManagersBackup(ctx context.Context, msg *shoalv1.SetManagersBackupRequest) (*shoalv1.SetManagersBackupResponse, error) {
+	req := &connect.Request[shoalv1.SetManagersBackupRequest]{Msg: msg}
+	resp, err := c.to.SetManagersBackup(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) RunBackup(ctx context.Context, msg *shoalv1.RunBackupRequest) (*shoalv1.RunBackupResponse, error) {
+	req := &connect.Request[shoalv1.RunBackupRequest]{Msg: msg}
+	resp, err := c.to.RunBackup(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) ListBackups(ctx context.Context, msg *shoalv1.ListBackupsRequest) (*shoalv1.ListBackupsResponse, error) {
+	req := &connect.Request[shoalv1.ListBackupsRequest]{Msg: msg}
+	resp, err := c.to.ListBackups(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
+func (c *plainControl) RestoreBackup(ctx context.Context, msg *shoalv1.RestoreBackupRequest) (*shoalv1.RestoreBackupResponse, error) {
+	req := &connect.Request[shoalv1.RestoreBackupRequest]{Msg: msg}
+	resp, err := c.to.RestoreBackup(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
 func (c *plainControl) ListRoutes(ctx context.Context, msg *shoalv1.ListRoutesRequest) (*shoalv1.ListRoutesResponse, error) {
 	req := &connect.Request[shoalv1.ListRoutesRequest]{Msg: msg}
 	resp, err := c.to.ListRoutes(moveHeaders(ctx, req), req)
@@ -2035,6 +2119,10 @@ type NodeClient interface {
 	VolumeImport(ctx context.Context) *connect.ClientStreamForClient[shoalv1.VolumeImportRequest, shoalv1.VolumeImportResponse]
 	// VolumeRead sends the changes of a volume to the node that it is moved to.
 	VolumeRead(ctx context.Context) *connect.BidiStreamForClient[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse]
+	// StandbyRead sends the changes of a replica's volumes, up to one moment, to the node of their standby.
+	StandbyRead(ctx context.Context) *connect.BidiStreamForClient[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse]
+	// Restic has the node run restic for the leader.
+	Restic(ctx context.Context, req *connect.Request[shoalv1.ResticRequest]) (*connect.Response[shoalv1.ResticResponse], error)
 	Exec(ctx context.Context) *connect.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse]
 	// Signal sends a signal to what Exec runs, or is attached to. In the stream of Exec it would
 	// wait behind input that the program doesn't read.
@@ -2281,6 +2369,20 @@ func (c *typedNode) VolumeImport(ctx context.Context) *connect.ClientStreamForCl
 
 func (c *typedNode) VolumeRead(ctx context.Context) *connect.BidiStreamForClient[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse] {
 	return c.to.VolumeRead(ctx).(*connect.BidiStreamForClient[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse])
+}
+
+func (c *typedNode) StandbyRead(ctx context.Context) *connect.BidiStreamForClient[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse] {
+	return c.to.StandbyRead(ctx).(*connect.BidiStreamForClient[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse])
+}
+
+func (c *typedNode) Restic(ctx context.Context, req *connect.Request[shoalv1.ResticRequest]) (*connect.Response[shoalv1.ResticResponse], error) {
+	resp := &connect.Response[shoalv1.ResticResponse]{}
+	msg, err := c.to.Restic(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
 }
 
 func (c *typedNode) Exec(ctx context.Context) *connect.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse] {
@@ -2711,6 +2813,19 @@ func (c *plainNode) VolumeImport(ctx context.Context) rpc.ClientStreamForClient[
 
 func (c *plainNode) VolumeRead(ctx context.Context) rpc.BidiStreamForClient[shoalv1.VolumeReadRequest, shoalv1.VolumeReadResponse] {
 	return open(ctx, c.to.VolumeRead)
+}
+
+func (c *plainNode) StandbyRead(ctx context.Context) rpc.BidiStreamForClient[shoalv1.StandbyReadRequest, shoalv1.StandbyReadResponse] {
+	return open(ctx, c.to.StandbyRead)
+}
+
+func (c *plainNode) Restic(ctx context.Context, msg *shoalv1.ResticRequest) (*shoalv1.ResticResponse, error) {
+	req := &connect.Request[shoalv1.ResticRequest]{Msg: msg}
+	resp, err := c.to.Restic(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
 }
 
 func (c *plainNode) Exec(ctx context.Context) rpc.BidiStreamForClient[shoalv1.ExecRequest, shoalv1.ExecResponse] {

@@ -10,6 +10,10 @@ var (
 	RemoveForBackup  = define("remove-for-backup", "node rm %s")
 	RemoveLost       = define("remove-lost", "volume rm --node %s %s")
 	GiveUpData       = define("give-up-data", "volume rm --give-up --node %s %s")
+	Failover         = define("failover", "volume failover %s")
+	EndStandby       = define("end-standby", "volume update --standby off %s")
+	SlowStandby      = define("slow-standby", "volume update --standby AGE %s")
+	RunBackup        = define("run-backup", "backup run %s")
 	AllowOwnCopy     = define("allow-own-copy", "svc update --on-missing-volume empty %s")
 )
 

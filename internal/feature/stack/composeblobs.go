@@ -11,7 +11,7 @@ import (
 	"github.com/shoalnet/shoal/internal/feature/stack/internal/reader"
 )
 
-// dropUnused removes the secrets and configs that no service or route uses. Compose doesn't read their files.
+// dropUnused removes the secrets and configs that no service, route or backup uses. Compose doesn't read their files.
 func (p *project) dropUnused() {
 	for _, section := range []string{"secrets", "configs"} {
 		used := map[any]bool{}
@@ -23,6 +23,11 @@ func (p *project) dropUnused() {
 				for _, key := range slices.Concat(routeSecrets(s), p.labelSecrets(s)) {
 					used[key] = true
 				}
+			}
+		}
+		for _, v := range mapping(p.model["volumes"]) {
+			if key, ok := reader.Get(v, shoalKey, "backup", "secret").(string); ok && section == "secrets" {
+				used[key] = true
 			}
 		}
 		maps.DeleteFunc(mapping(p.model[section]), func(key string, _ any) bool { return !used[key] })

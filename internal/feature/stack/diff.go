@@ -68,6 +68,21 @@ func (c cluster) fields(s spec.ServiceSpec) map[string]any {
 	text, _ := json.Marshal(s)
 	out := map[string]any{}
 	_ = json.Unmarshal(text, &out)
+	out["volumes"] = volumesByName(items(out["volumes"]))
+	return out
+}
+
+// volumesByName returns the settings of volumes so that each change gets its own line.
+func volumesByName(list []any) map[string]any {
+	out := map[string]any{}
+	for _, item := range list {
+		v := mapping(item)
+		if age, ok := v["standby"].(float64); ok {
+			v["standby"] = time.Duration(age).String()
+		}
+		out[fmt.Sprint(v["name"])] = v
+		delete(v, "name")
+	}
 	return out
 }
 

@@ -30,6 +30,7 @@ var ownKeys = []ownKey{
 	{key: routesKey, set: setRoutes},
 	{key: shoalPath, set: setShoalOptions},
 	{key: shoalPath + "." + scheduleKey, set: setSchedule},
+	{key: shoalPath, set: setVolumeSettings},
 }
 
 // shoalOptions returns the keys under deploy.x-shoal, each bound to its field. They are for settings that Compose has

@@ -132,7 +132,7 @@ func (f *File) objects(stack string) (*Objects, error) {
 	if len(f.Project.Services) == 0 && len(f.Project.DisabledServices) == 0 {
 		return nil, fmt.Errorf("%s: there is no service in it", f.sources.Place())
 	}
-	var errs []error
+	errs := []error{f.checkVolumeSettings(stack)}
 	for _, name := range slices.Sorted(maps.Keys(f.Project.Services)) {
 		s, err := f.service(stack, f.Project.Services[name])
 		if err != nil {

@@ -69,6 +69,9 @@ func adviceFor(k reader.Key) (advice string, sure bool) {
 	if !extension || k.In("services") || k.In("") && k.HasAnchor() { // a key at the top can hold an anchor for other places
 		return "", false
 	}
+	if advice, own := adviceForVolume(k.Name, name); own && k.In("volumes.*") {
+		return advice, true
+	}
 	if i := slices.IndexFunc(homes, func(h home) bool { return h.key == k.Name }); i >= 0 {
 		return homes[i].advice(k), true
 	}
@@ -76,6 +79,16 @@ func adviceFor(k reader.Key) (advice string, sure bool) {
 		return "", false
 	}
 	return adviceForName(k, name)
+}
+
+// adviceForVolume returns how to correct an x- key of a volume, if that is meant for its settings. name is without the x-.
+func adviceForVolume(key, name string) (advice string, own bool) {
+	if key == shoalKey {
+		return "", true
+	}
+	meant := strings.Fields("standby failover shoalstandby shoalfailover shoalbackup")
+	own = ownnames.Near(name, "shoal") || slices.Contains(meant, ownnames.Bare(name))
+	return "write " + shoalKey + ", with the keys standby, failover and backup under it", own
 }
 
 // advice returns how to correct a key that is spelled correctly, or "".

@@ -110,11 +110,11 @@ func (in ownSource) scopeSecrets(r *spec.Route) error {
 		if *name == "" {
 			continue
 		}
-		secret, ok := in.file.Project.Secrets[*name]
-		if !ok {
-			return fmt.Errorf("secret %s is not defined: add it under the top-level secrets", *name)
+		var err error
+		*name, err = in.file.secretName(in.stack, *name)
+		if err != nil {
+			return err
 		}
-		*name = scoped(in.stack, *name, secret.Name, bool(secret.External))
 	}
 	r.Options = o.String()
 	return nil

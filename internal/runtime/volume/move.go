@@ -163,6 +163,12 @@ func (s *Store) Stage(move, name string) (string, error) {
 
 // Install makes a staged copy the volume of its name. That may exist already only if it is empty and unused.
 func (s *Store) Install(ctx context.Context, move, name string, labels map[string]string, users Users) error {
+	return s.install(ctx, s.staged(move, name), move, labels, users)
+}
+
+// install is Install for the copy in any directory that has the volume's name.
+func (s *Store) install(ctx context.Context, dir, move string, labels map[string]string, users Users) error {
+	name := filepath.Base(dir)
 	l, err := s.lock(ctx, name)
 	if err != nil {
 		return err
@@ -183,8 +189,8 @@ func (s *Store) Install(ctx context.Context, move, name string, labels map[strin
 	if err != nil {
 		return err
 	}
-	dir := s.staged(move, name)
-	if err := os.Symlink(move, filepath.Join(dir, targetMark)); err != nil && !errors.Is(err, os.ErrExist) {
+	_ = os.Remove(filepath.Join(dir, targetMark)) // of an earlier try
+	if err := os.Symlink(move, filepath.Join(dir, targetMark)); err != nil {
 		return err
 	}
 	if err := errors.Join(os.Chmod(dir, 0o701), durable.WriteFile(filepath.Join(dir, metaFile), record)); err != nil {

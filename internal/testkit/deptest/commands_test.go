@@ -22,7 +22,7 @@ var portable = []string{
 	feature + "images/imagecheck", feature + "mesh/waytext", feature + "routes/certpem", feature + "routes/htpasswd",
 	feature + "routes/traefik", feature + "upgrade/...", feature + "volumes/volumehome", feature + "jobs",
 	"./internal/control/...", "./internal/state", "./internal/leader/...", onLeader, "./internal/plane/backends", "./ipam", // for snapshots
-	feature + "notify/incidents", feature + "notify/send", // for its onleader
+	feature + "notify/incidents", feature + "notify/send", feature + "volumes/restic", // for their onleader
 	feature + "trace", feature + "evidence", "./internal/plane/multicast", "./internal/plane/reconcile/...", // for trace
 }
 

@@ -48,7 +48,8 @@ func byFolder() []Rule {
 		{From: "./agent/internal/nodeapi", To: "./agent/internal/...", Why: connect,
 			Allow: append([]string{"./agent/internal/runner", "./agent/internal/kernel"}, agentShared...)},
 		{From: "./agent/internal/nodeapi", To: onNode, Why: connect,
-			Allow: []string{feature + "images/onnode", feature + "volumes/onnode/mover", feature + "volumes/onnode/backup"}},
+			Allow: []string{feature + "images/onnode", feature + "volumes/onnode/mover", feature + "volumes/onnode/backup",
+				feature + "volumes/onnode/moment", feature + "volumes/onnode/storage"}},
 		{From: "./agent/internal/tasknode", To: "./agent/internal/...", Why: connect,
 			Allow: append([]string{"./agent/internal/runner"}, agentShared...)},
 

@@ -5,6 +5,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/shoalnet/shoal/internal/testkit/app"
 )
@@ -26,6 +27,7 @@ type record struct {
 	text   string
 	report int // the number of the report that has acknowledged it
 	by     *program
+	at     time.Time
 }
 
 // missing returns the records that were acknowledged before a report, and that a list lacks.
@@ -70,7 +72,7 @@ func (d *data) failsOver(p *program, found []string) bool {
 
 func (o *Observer) wrote(p *program, text string) {
 	if p.data != nil {
-		p.data.records = append(p.data.records, record{text, o.reports, p})
+		p.data.records = append(p.data.records, record{text, o.reports, p, time.Now()})
 	}
 }
 
@@ -89,6 +91,7 @@ func (o *Observer) read(p *program, list []string) {
 	if lacks := o.news(Missing, p.service, p.data.missing(p.reported, list)); len(lacks) > 0 {
 		by := lacks[0].by
 		o.report(Missing, p, p.data, between(p, by), "%s lacks %d records of %s, first %s by %s", p, len(lacks), p.name, lacks[0].text, by)
+		o.found[len(o.found)-1].lacks = lacks
 	}
 }
 
@@ -141,6 +144,7 @@ func (o *Observer) CheckDisks(dirs ...string) {
 			by := lacks[0].by
 			o.report(Gone, by, d, map[string]bool{"node-away": by.stranded}, "no disk has %d records of %s, first %s by %s",
 				len(lacks), d.name, lacks[0].text, by)
+			o.found[len(o.found)-1].lacks = lacks
 		}
 	}
 }

@@ -5,7 +5,8 @@
 // It has four findings. A user's word excuses them for the rest of the day:
 //
 //   - record-missing: a program reads a file that lacks an acknowledged record. The user may have set
-//     --on-missing-volume empty, removed or imported the volume, or removed its node.
+//     --on-missing-volume empty, removed or imported the volume, or removed its node. A failover excuses only the
+//     records that are newer than its standby.
 //   - record-gone: no disk has a record. The same words excuse it. Only days of data and chaos search the disks.
 //   - written-at-once: a file has a task's records both before and after another's. The user may have given the files
 //     to several replicas or to a job, or set start-first or --single-writer=false.

@@ -53,7 +53,8 @@ type Finding struct {
 	Facts []string
 	Text  string
 
-	data *data // nil for a job
+	data  *data // nil for a job
+	lacks []record
 }
 
 func (f Finding) String() string { return fmt.Sprintf("%s %v: %s", f.Kind, f.Facts, f.Text) }

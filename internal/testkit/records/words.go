@@ -1,6 +1,9 @@
 package records
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // This file has what users say. Only a command that Shoal hasn't refused says something.
 
@@ -9,6 +12,27 @@ import "slices"
 type words struct {
 	overlapping, disposable []string // services
 	givenUp                 []string // names of data
+	failovers               []failover
+}
+
+// failover gives up what was written to some data between two times.
+type failover struct {
+	name     string
+	from, to time.Time
+}
+
+// FailOver ends the promise for what has been written to a volume since the moment of its standby.
+func (o *Observer) FailOver(name string, moment time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.words.failovers = append(o.words.failovers, failover{name, moment, time.Now()})
+}
+
+// failedOver reports whether failovers have given up all records that a finding is about.
+func (w *words) failedOver(f Finding) bool {
+	return len(f.lacks) > 0 && !slices.ContainsFunc(f.lacks, func(r record) bool {
+		return !slices.ContainsFunc(w.failovers, func(o failover) bool { return o.name == f.data.name && r.at.After(o.from) && r.at.Before(o.to) })
+	})
 }
 
 // MayOverlap lets two tasks write to a service's files at once: the order start-first, or single-writer: false.
@@ -53,6 +77,9 @@ func (w *words) excuse(f Finding) bool {
 	d := f.data
 	said := func(services []string) bool {
 		return slices.ContainsFunc(d.users, func(p *program) bool { return p.writes && slices.Contains(services, p.service) })
+	}
+	if w.failedOver(f) {
+		return true
 	}
 	switch f.Kind {
 	case Missing:

@@ -121,6 +121,15 @@ const (
 	ControlListVolumesProcedure = "/shoal.v1.Control/ListVolumes"
 	// ControlMoveVolumeProcedure is the fully-qualified name of the Control's MoveVolume RPC.
 	ControlMoveVolumeProcedure = "/shoal.v1.Control/MoveVolume"
+	// ControlSetManagersBackupProcedure is the fully-qualified name of the Control's SetManagersBackup
+	// RPC.
+	ControlSetManagersBackupProcedure = "/shoal.v1.Control/SetManagersBackup"
+	// ControlRunBackupProcedure is the fully-qualified name of the Control's RunBackup RPC.
+	ControlRunBackupProcedure = "/shoal.v1.Control/RunBackup"
+	// ControlListBackupsProcedure is the fully-qualified name of the Control's ListBackups RPC.
+	ControlListBackupsProcedure = "/shoal.v1.Control/ListBackups"
+	// ControlRestoreBackupProcedure is the fully-qualified name of the Control's RestoreBackup RPC.
+	ControlRestoreBackupProcedure = "/shoal.v1.Control/RestoreBackup"
 	// ControlListRoutesProcedure is the fully-qualified name of the Control's ListRoutes RPC.
 	ControlListRoutesProcedure = "/shoal.v1.Control/ListRoutes"
 	// ControlRenewRouteProcedure is the fully-qualified name of the Control's RenewRoute RPC.
@@ -293,6 +302,10 @@ const (
 	NodeVolumeImportProcedure = "/shoal.v1.Node/VolumeImport"
 	// NodeVolumeReadProcedure is the fully-qualified name of the Node's VolumeRead RPC.
 	NodeVolumeReadProcedure = "/shoal.v1.Node/VolumeRead"
+	// NodeStandbyReadProcedure is the fully-qualified name of the Node's StandbyRead RPC.
+	NodeStandbyReadProcedure = "/shoal.v1.Node/StandbyRead"
+	// NodeResticProcedure is the fully-qualified name of the Node's Restic RPC.
+	NodeResticProcedure = "/shoal.v1.Node/Restic"
 	// NodeExecProcedure is the fully-qualified name of the Node's Exec RPC.
 	NodeExecProcedure = "/shoal.v1.Node/Exec"
 	// NodeSignalProcedure is the fully-qualified name of the Node's Signal RPC.
@@ -587,6 +600,30 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlMoveVolumeProcedure,
 			connect.WithSchema(controlMethods.ByName("MoveVolume")),
+			connect.WithClientOptions(opts...),
+		),
+		setManagersBackup: connect.NewClient[v1.SetManagersBackupRequest, v1.SetManagersBackupResponse](
+			httpClient,
+			baseURL+ControlSetManagersBackupProcedure,
+			connect.WithSchema(controlMethods.ByName("SetManagersBackup")),
+			connect.WithClientOptions(opts...),
+		),
+		runBackup: connect.NewClient[v1.RunBackupRequest, v1.RunBackupResponse](
+			httpClient,
+			baseURL+ControlRunBackupProcedure,
+			connect.WithSchema(controlMethods.ByName("RunBackup")),
+			connect.WithClientOptions(opts...),
+		),
+		listBackups: connect.NewClient[v1.ListBackupsRequest, v1.ListBackupsResponse](
+			httpClient,
+			baseURL+ControlListBackupsProcedure,
+			connect.WithSchema(controlMethods.ByName("ListBackups")),
+			connect.WithClientOptions(opts...),
+		),
+		restoreBackup: connect.NewClient[v1.RestoreBackupRequest, v1.RestoreBackupResponse](
+			httpClient,
+			baseURL+ControlRestoreBackupProcedure,
+			connect.WithSchema(controlMethods.ByName("RestoreBackup")),
 			connect.WithClientOptions(opts...),
 		),
 		listRoutes: connect.NewClient[v1.ListRoutesRequest, v1.ListRoutesResponse](
@@ -995,6 +1032,10 @@ type controlClient struct {
 	renewLeases       *connect.Client[v1.RenewLeasesRequest, v1.RenewLeasesResponse]
 	listVolumes       *connect.Client[v1.ListVolumesRequest, v1.ListVolumesResponse]
 	moveVolume        *connect.Client[v1.MoveVolumeRequest, v1.MoveVolumeResponse]
+	setManagersBackup *connect.Client[v1.SetManagersBackupRequest, v1.SetManagersBackupResponse]
+	runBackup         *connect.Client[v1.RunBackupRequest, v1.RunBackupResponse]
+	listBackups       *connect.Client[v1.ListBackupsRequest, v1.ListBackupsResponse]
+	restoreBackup     *connect.Client[v1.RestoreBackupRequest, v1.RestoreBackupResponse]
 	listRoutes        *connect.Client[v1.ListRoutesRequest, v1.ListRoutesResponse]
 	renewRoute        *connect.Client[v1.RenewRouteRequest, v1.RenewRouteResponse]
 	showProxy         *connect.Client[v1.ShowProxyRequest, v1.ShowProxyResponse]
@@ -1231,6 +1272,26 @@ func (c *controlClient) ListVolumes(ctx context.Context, req *connect.Request[v1
 // MoveVolume calls shoal.v1.Control.MoveVolume.
 func (c *controlClient) MoveVolume(ctx context.Context, req *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
 	return c.moveVolume.CallUnary(ctx, req)
+}
+
+// SetManagersBackup calls shoal.v1.Control.SetManagersBackup.
+func (c *controlClient) SetManagersBackup(ctx context.Context, req *connect.Request[v1.SetManagersBackupRequest]) (*connect.Response[v1.SetManagersBackupResponse], error) {
+	return c.setManagersBackup.CallUnary(ctx, req)
+}
+
+// RunBackup calls shoal.v1.Control.RunBackup.
+func (c *controlClient) RunBackup(ctx context.Context, req *connect.Request[v1.RunBackupRequest]) (*connect.Response[v1.RunBackupResponse], error) {
+	return c.runBackup.CallUnary(ctx, req)
+}
+
+// ListBackups calls shoal.v1.Control.ListBackups.
+func (c *controlClient) ListBackups(ctx context.Context, req *connect.Request[v1.ListBackupsRequest]) (*connect.Response[v1.ListBackupsResponse], error) {
+	return c.listBackups.CallUnary(ctx, req)
+}
+
+// RestoreBackup calls shoal.v1.Control.RestoreBackup.
+func (c *controlClient) RestoreBackup(ctx context.Context, req *connect.Request[v1.RestoreBackupRequest]) (*connect.Response[v1.RestoreBackupResponse], error) {
+	return c.restoreBackup.CallUnary(ctx, req)
 }
 
 // ListRoutes calls shoal.v1.Control.ListRoutes.
@@ -1587,6 +1648,14 @@ type ControlHandler interface {
 	ListVolumes(context.Context, *connect.Request[v1.ListVolumesRequest]) (*connect.Response[v1.ListVolumesResponse], error)
 	// MoveVolume begins or cancels the move of a volume to another node. ListVolumes tells how far it is.
 	MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error)
+	// SetManagersBackup sets or ends the backups of the managers' state. Those of a volume are in its service's spec.
+	SetManagersBackup(context.Context, *connect.Request[v1.SetManagersBackupRequest]) (*connect.Response[v1.SetManagersBackupResponse], error)
+	// RunBackup asks for a backup now. ListVolumes tells how it has ended.
+	RunBackup(context.Context, *connect.Request[v1.RunBackupRequest]) (*connect.Response[v1.RunBackupResponse], error)
+	// ListBackups returns what a repository has of a volume, or of the managers' state.
+	ListBackups(context.Context, *connect.Request[v1.ListBackupsRequest]) (*connect.Response[v1.ListBackupsResponse], error)
+	// RestoreBackup replaces the files of a volume by those of a backup.
+	RestoreBackup(context.Context, *connect.Request[v1.RestoreBackupRequest]) (*connect.Response[v1.RestoreBackupResponse], error)
 	// ListRoutes lists the routes of services, with their certificates.
 	ListRoutes(context.Context, *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error)
 	// RenewRoute has a host's certificate ordered now. ListRoutes tells the outcome.
@@ -1903,6 +1972,30 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlMoveVolumeProcedure,
 		svc.MoveVolume,
 		connect.WithSchema(controlMethods.ByName("MoveVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlSetManagersBackupHandler := connect.NewUnaryHandler(
+		ControlSetManagersBackupProcedure,
+		svc.SetManagersBackup,
+		connect.WithSchema(controlMethods.ByName("SetManagersBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRunBackupHandler := connect.NewUnaryHandler(
+		ControlRunBackupProcedure,
+		svc.RunBackup,
+		connect.WithSchema(controlMethods.ByName("RunBackup")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListBackupsHandler := connect.NewUnaryHandler(
+		ControlListBackupsProcedure,
+		svc.ListBackups,
+		connect.WithSchema(controlMethods.ByName("ListBackups")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlRestoreBackupHandler := connect.NewUnaryHandler(
+		ControlRestoreBackupProcedure,
+		svc.RestoreBackup,
+		connect.WithSchema(controlMethods.ByName("RestoreBackup")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlListRoutesHandler := connect.NewUnaryHandler(
@@ -2343,6 +2436,14 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlListVolumesHandler.ServeHTTP(w, r)
 		case ControlMoveVolumeProcedure:
 			controlMoveVolumeHandler.ServeHTTP(w, r)
+		case ControlSetManagersBackupProcedure:
+			controlSetManagersBackupHandler.ServeHTTP(w, r)
+		case ControlRunBackupProcedure:
+			controlRunBackupHandler.ServeHTTP(w, r)
+		case ControlListBackupsProcedure:
+			controlListBackupsHandler.ServeHTTP(w, r)
+		case ControlRestoreBackupProcedure:
+			controlRestoreBackupHandler.ServeHTTP(w, r)
 		case ControlListRoutesProcedure:
 			controlListRoutesHandler.ServeHTTP(w, r)
 		case ControlRenewRouteProcedure:
@@ -2612,6 +2713,22 @@ func (UnimplementedControlHandler) ListVolumes(context.Context, *connect.Request
 
 func (UnimplementedControlHandler) MoveVolume(context.Context, *connect.Request[v1.MoveVolumeRequest]) (*connect.Response[v1.MoveVolumeResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.MoveVolume is not implemented"))
+}
+
+func (UnimplementedControlHandler) SetManagersBackup(context.Context, *connect.Request[v1.SetManagersBackupRequest]) (*connect.Response[v1.SetManagersBackupResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.SetManagersBackup is not implemented"))
+}
+
+func (UnimplementedControlHandler) RunBackup(context.Context, *connect.Request[v1.RunBackupRequest]) (*connect.Response[v1.RunBackupResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RunBackup is not implemented"))
+}
+
+func (UnimplementedControlHandler) ListBackups(context.Context, *connect.Request[v1.ListBackupsRequest]) (*connect.Response[v1.ListBackupsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListBackups is not implemented"))
+}
+
+func (UnimplementedControlHandler) RestoreBackup(context.Context, *connect.Request[v1.RestoreBackupRequest]) (*connect.Response[v1.RestoreBackupResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.RestoreBackup is not implemented"))
 }
 
 func (UnimplementedControlHandler) ListRoutes(context.Context, *connect.Request[v1.ListRoutesRequest]) (*connect.Response[v1.ListRoutesResponse], error) {
@@ -3000,6 +3117,18 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("VolumeRead")),
 			connect.WithClientOptions(opts...),
 		),
+		standbyRead: connect.NewClient[v1.StandbyReadRequest, v1.StandbyReadResponse](
+			httpClient,
+			baseURL+NodeStandbyReadProcedure,
+			connect.WithSchema(nodeMethods.ByName("StandbyRead")),
+			connect.WithClientOptions(opts...),
+		),
+		restic: connect.NewClient[v1.ResticRequest, v1.ResticResponse](
+			httpClient,
+			baseURL+NodeResticProcedure,
+			connect.WithSchema(nodeMethods.ByName("Restic")),
+			connect.WithClientOptions(opts...),
+		),
 		exec: connect.NewClient[v1.ExecRequest, v1.ExecResponse](
 			httpClient,
 			baseURL+NodeExecProcedure,
@@ -3188,6 +3317,8 @@ type nodeClient struct {
 	volumeExport  *connect.Client[v1.VolumeExportRequest, v1.VolumeExportResponse]
 	volumeImport  *connect.Client[v1.VolumeImportRequest, v1.VolumeImportResponse]
 	volumeRead    *connect.Client[v1.VolumeReadRequest, v1.VolumeReadResponse]
+	standbyRead   *connect.Client[v1.StandbyReadRequest, v1.StandbyReadResponse]
+	restic        *connect.Client[v1.ResticRequest, v1.ResticResponse]
 	exec          *connect.Client[v1.ExecRequest, v1.ExecResponse]
 	signal        *connect.Client[v1.SignalRequest, v1.SignalResponse]
 	copy          *connect.Client[v1.CopyRequest, v1.CopyResponse]
@@ -3320,6 +3451,16 @@ func (c *nodeClient) VolumeImport(ctx context.Context) *connect.ClientStreamForC
 // VolumeRead calls shoal.v1.Node.VolumeRead.
 func (c *nodeClient) VolumeRead(ctx context.Context) *connect.BidiStreamForClient[v1.VolumeReadRequest, v1.VolumeReadResponse] {
 	return c.volumeRead.CallBidiStream(ctx)
+}
+
+// StandbyRead calls shoal.v1.Node.StandbyRead.
+func (c *nodeClient) StandbyRead(ctx context.Context) *connect.BidiStreamForClient[v1.StandbyReadRequest, v1.StandbyReadResponse] {
+	return c.standbyRead.CallBidiStream(ctx)
+}
+
+// Restic calls shoal.v1.Node.Restic.
+func (c *nodeClient) Restic(ctx context.Context, req *connect.Request[v1.ResticRequest]) (*connect.Response[v1.ResticResponse], error) {
+	return c.restic.CallUnary(ctx, req)
 }
 
 // Exec calls shoal.v1.Node.Exec.
@@ -3489,6 +3630,10 @@ type NodeHandler interface {
 	VolumeImport(context.Context, *connect.ClientStream[v1.VolumeImportRequest]) (*connect.Response[v1.VolumeImportResponse], error)
 	// VolumeRead sends the changes of a volume to the node that it is moved to.
 	VolumeRead(context.Context, *connect.BidiStream[v1.VolumeReadRequest, v1.VolumeReadResponse]) error
+	// StandbyRead sends the changes of a replica's volumes, up to one moment, to the node of their standby.
+	StandbyRead(context.Context, *connect.BidiStream[v1.StandbyReadRequest, v1.StandbyReadResponse]) error
+	// Restic has the node run restic for the leader.
+	Restic(context.Context, *connect.Request[v1.ResticRequest]) (*connect.Response[v1.ResticResponse], error)
 	Exec(context.Context, *connect.BidiStream[v1.ExecRequest, v1.ExecResponse]) error
 	// Signal sends a signal to what Exec runs, or is attached to. In the stream of Exec it would
 	// wait behind input that the program doesn't read.
@@ -3676,6 +3821,18 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeVolumeReadProcedure,
 		svc.VolumeRead,
 		connect.WithSchema(nodeMethods.ByName("VolumeRead")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeStandbyReadHandler := connect.NewBidiStreamHandler(
+		NodeStandbyReadProcedure,
+		svc.StandbyRead,
+		connect.WithSchema(nodeMethods.ByName("StandbyRead")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeResticHandler := connect.NewUnaryHandler(
+		NodeResticProcedure,
+		svc.Restic,
+		connect.WithSchema(nodeMethods.ByName("Restic")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeExecHandler := connect.NewBidiStreamHandler(
@@ -3884,6 +4041,10 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeVolumeImportHandler.ServeHTTP(w, r)
 		case NodeVolumeReadProcedure:
 			nodeVolumeReadHandler.ServeHTTP(w, r)
+		case NodeStandbyReadProcedure:
+			nodeStandbyReadHandler.ServeHTTP(w, r)
+		case NodeResticProcedure:
+			nodeResticHandler.ServeHTTP(w, r)
 		case NodeExecProcedure:
 			nodeExecHandler.ServeHTTP(w, r)
 		case NodeSignalProcedure:
@@ -4029,6 +4190,14 @@ func (UnimplementedNodeHandler) VolumeImport(context.Context, *connect.ClientStr
 
 func (UnimplementedNodeHandler) VolumeRead(context.Context, *connect.BidiStream[v1.VolumeReadRequest, v1.VolumeReadResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.VolumeRead is not implemented"))
+}
+
+func (UnimplementedNodeHandler) StandbyRead(context.Context, *connect.BidiStream[v1.StandbyReadRequest, v1.StandbyReadResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.StandbyRead is not implemented"))
+}
+
+func (UnimplementedNodeHandler) Restic(context.Context, *connect.Request[v1.ResticRequest]) (*connect.Response[v1.ResticResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Restic is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Exec(context.Context, *connect.BidiStream[v1.ExecRequest, v1.ExecResponse]) error {

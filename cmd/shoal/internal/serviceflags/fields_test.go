@@ -50,6 +50,7 @@ var exceptions = []struct {
 
 	// Docker's services lack these.
 	{"AllowFrom AllowTo Balance OnMissingVolume AutoRebalance Ports.Addr Ports.Floating Egress", viaDocker, "Swarm lacks it"},
+	{"Volumes", viaUsers, "these are settings of a volume: 'volume update', 'backup set' and a stack's volumes set them"},
 	{"SharesFiles", viaFlags | viaStack, "single-writer sets it, with the value false"},
 	{"SharesFiles Task.SingleWriter Task.WriterLease Backends BackendCheck BackendConstraints", viaDocker, "Swarm lacks it"},
 	{"StableAddresses Networks.ReplicaAddrs Networks.MAC", viaDocker, "Swarm lacks it"},

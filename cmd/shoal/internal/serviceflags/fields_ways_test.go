@@ -113,7 +113,7 @@ func checkDocker(t *testing.T, f field, examples []example) string {
 }
 
 // actors are the folders whose code acts on a service's settings.
-var actors = []string{"agent", "internal/control", "internal/state", "internal/plane", "internal/runtime", "spec", "vip"}
+var actors = []string{"agent", "internal/control", "internal/state", "internal/plane", "internal/runtime", "internal/feature/volumes", "spec", "vip"}
 
 // carrierRE matches the names of the functions that only check, copy or parse settings.
 var carrierRE = regexp.MustCompile(`(?i)^(validate|clone|parse|onlyImages|isZero)`)

@@ -135,6 +135,14 @@ func PrettyService(w io.Writer, s *shoalv1.Service, nets client.Names) error {
 	for _, m := range t.Mounts {
 		p.line(1, "Mount", fmt.Sprintf("%s %s at %s", m.Type, m.Source, m.Target))
 	}
+	for _, s := range v.Spec.Volumes {
+		if s.Standby > 0 {
+			p.line(1, "Standby", fmt.Sprintf("of %s, at most %s old%s", s.Name, s.Standby, map[bool]string{true: ", with automatic failover"}[s.AutoFailover]))
+		}
+		if b := s.Backup; b.On() {
+			p.line(1, "Backup", fmt.Sprintf("of %s at %q to %s", s.Name, b.Times(), b.Repository))
+		}
+	}
 	p.line(1, "On Missing Volume", v.Spec.OnMissingVolume)
 	if v.Spec.SharesFiles {
 		p.line(1, "Single Writer", "false")

@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // copyRow is a volume on one of the cluster's nodes, for JSON.
@@ -21,6 +24,7 @@ type copyRow struct {
 	Node     string   `json:"Node"`
 	Services []string `json:"Services"`
 	Note     string   `json:"Note,omitempty"`
+	safety
 }
 
 // listCopies prints the named volumes of all nodes, as the managers know them.
@@ -29,11 +33,16 @@ func listCopies(ctx context.Context, c *cli.Env, quiet bool) error {
 	if err != nil {
 		return err
 	}
-	rows, all := [][]string{{"VOLUME NAME", "NODE", "WRITTEN BY", "NOTE"}}, []copyRow{}
+	var sizes map[[2]string]*int64
+	if !quiet {
+		sizes = sizesOf(ctx, c, known.GetCopies())
+	}
+	rows, all := [][]string{slices.Concat([]string{"VOLUME NAME", "NODE", "WRITTEN BY"}, safetyHeads, []string{"NOTE"})}, []copyRow{}
 	for i, v := range known.Copies {
-		row := copyRow{v.Name, v.NodeName, append([]string{}, v.Writers...), copyNote(v, known)}
+		safe := safetyOf(known, v.GetName(), v.GetNodeName(), sizes[[2]string{v.GetNode(), v.GetName()}])
+		row := copyRow{v.Name, v.NodeName, append([]string{}, v.Writers...), copyNote(v, known), safe}
 		by := cmp.Or(strings.Join(v.Writers, ","), "-")
-		rows, all = append(rows, []string{v.Name, v.NodeName, by, row.Note}), append(all, row)
+		rows, all = append(rows, slices.Concat([]string{v.Name, v.NodeName, by}, safe.cells(), []string{row.Note})), append(all, row)
 		if quiet && (i == 0 || known.Copies[i-1].Name != v.Name) {
 			fmt.Fprintln(c.Out, v.Name)
 		}
@@ -73,24 +82,7 @@ func volumeLs(c *cli.Env) *cobra.Command {
 			if allNodes {
 				return listCopies(cmd.Context(), c, quiet)
 			}
-			_, resp, err := volumesOf(c, cmd, node, false)
-			if err != nil {
-				return err
-			}
-			rows := [][]string{{"DRIVER", "VOLUME NAME", "USED BY"}}
-			all := []volumeRow{}
-			for _, v := range resp.Volumes {
-				if quiet {
-					fmt.Fprintln(c.Out, v.Name)
-				}
-				used := "-"
-				if len(v.InUse) > 0 {
-					used = fmt.Sprint(len(v.InUse))
-				}
-				rows = append(rows, []string{"local", v.Name, used})
-				all = append(all, toVolumeRow(v, resp.Node))
-			}
-			return printList(c, quiet, rows, all)
+			return listNode(cmd, c, node, quiet)
 		}}
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "only display names")
 	cmd.Flags().BoolVar(&allNodes, "all-nodes", false, "list the named volumes of all nodes, and the services that write to them")
@@ -98,6 +90,40 @@ func volumeLs(c *cli.Env) *cobra.Command {
 	c.OnNode(cmd, &node)
 	return cmd
 }
+
+// listNode prints the volumes of one node.
+func listNode(cmd *cobra.Command, c *cli.Env, node string, quiet bool) error {
+	id, err := c.NodeRef(cmd, node)
+	if err != nil {
+		return err
+	}
+	resp, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeListRequest{Sizes: !quiet})
+	if err != nil {
+		return err
+	}
+	var known *shoalv1.ListVolumesResponse
+	if !quiet && len(resp.GetVolumes()) > 0 {
+		ctx, cancel := context.WithTimeout(cmd.Context(), managersTimeout)
+		defer cancel()
+		known, _ = c.API().Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true}) // a worker's own list needs no managers
+	}
+	rows, all := [][]string{append([]string{"DRIVER", "VOLUME NAME", "USED BY"}, safetyHeads...)}, []volumeRow{}
+	for _, v := range resp.GetVolumes() {
+		if quiet {
+			fmt.Fprintln(c.Out, v.GetName())
+		}
+		row, used := toVolumeRow(v, resp.GetNode()), "-"
+		row.safety = safetyOf(known, v.GetName(), resp.GetNode(), v.Size)
+		if len(v.GetInUse()) > 0 {
+			used = strconv.Itoa(len(v.GetInUse()))
+		}
+		rows, all = append(rows, append([]string{row.Driver, v.GetName(), used}, row.cells()...)), append(all, row)
+	}
+	return printList(c, quiet, rows, all)
+}
+
+// managersTimeout bounds the wait for the columns that only the managers know.
+const managersTimeout = time.Second
 
 // printList prints volumes as a table or as JSON. With quiet it prints nothing: the caller has printed the names.
 func printList(c *cli.Env, quiet bool, rows [][]string, all any) error {

@@ -16,7 +16,8 @@ import (
 
 // New returns the command 'volume'.
 func New(c *cli.Env) *cobra.Command {
-	cmd := cli.Group("volume", "Manage volumes", nil, volumeCreate(c), volumeLs(c), volumeInspect(c), volumeRm(c), volumePrune(c), volumeExport(c), volumeImport(c), volumeMove(c))
+	cmd := cli.Group("volume", "Manage volumes", nil, volumeCreate(c), volumeLs(c), volumeInspect(c), volumeRm(c), volumePrune(c), volumeExport(c), volumeImport(c), volumeMove(c),
+		volumeUpdate(c), volumeFailover(c))
 	cmd.Example = "  shoal volume create data\n  shoal run --rm -v data:/data debian ls /data"
 	return cmd
 }
@@ -32,6 +33,7 @@ type volumeRow struct {
 	Options    map[string]string `json:"Options"`
 	Node       string            `json:"Node"`
 	InUse      []string          `json:"InUse,omitempty"`
+	safety
 }
 
 func toVolumeRow(v *shoalv1.Volume, node string) volumeRow {

@@ -11,6 +11,9 @@ import (
 // FirstData is the first seed of a day of data.
 const FirstData = 1_000_000_000
 
+// FirstStandby is the first seed of a day of data whose volumes have standbys.
+const FirstStandby = 2 * FirstData
+
 // OnlyData is the step that begins a day of data.
 const OnlyData = "only-data"
 
@@ -49,10 +52,16 @@ var dataHabits = []func(*dataDay){
 	(*dataDay).drain, (*dataDay).drain, (*dataDay).powerOff, (*dataDay).cut, (*dataDay).cut, (*dataDay).restart,
 }
 
-func (g *generator) dataDay(steps int) {
+func (g *generator) dataDay(steps int, standbys bool) {
 	d := &dataDay{generator: g, stack: Stack{Team: Teams[0], Services: map[string]Service{}, Data: true, Compose: g.oneIn(3)}}
 	mounts := []string{volume, external, perReplica, anonymous, image, covered, directory, relative, nfs, share, host}
 	g.Shuffle(len(mounts), func(i, j int) { mounts[i], mounts[j] = mounts[j], mounts[i] })
+	habits := dataHabits
+	d.stack.Standbys = standbys
+	if standbys {
+		mounts = slices.Insert(slices.DeleteFunc(mounts, func(m string) bool { return m == volume }), 0, volume)
+		habits = slices.Concat(habits, slices.Repeat(standbyHabits, 3))
+	}
 	g.step(OnlyData)
 	g.step("shoal secret create %s %s.conf", dataSecret, Teams[0])
 	for _, mount := range mounts[:4] {
@@ -69,7 +78,7 @@ func (g *generator) dataDay(steps int) {
 		if len(g.pending) > 0 && g.oneIn(2) {
 			g.next()
 		} else {
-			pick(g, dataHabits...)(d)
+			pick(g, habits...)(d)
 		}
 	}
 }

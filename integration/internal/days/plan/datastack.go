@@ -104,6 +104,9 @@ func (s Stack) dataYAML() []byte {
 		{volume, ""}, {covered, ""}, {external, "external: true, name: " + outside}, {perReplica, `name: "shop_part{{.Task.Slot}}"`},
 		{nfs, fmt.Sprintf("driver_opts: {type: nfs, device: %q, o: %q}", nfsDevice, nfsServer)},
 	} {
+		if s.Standbys && v[0] != nfs {
+			v[1] = strings.TrimPrefix(v[1]+", x-shoal: {standby: 10s}", ", ")
+		}
 		if slices.Contains(used, v[0]) {
 			volumes = append(volumes, v[0]+": {"+v[1]+"}")
 		}

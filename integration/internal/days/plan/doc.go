@@ -32,4 +32,5 @@
 // Such a day begins with the step only-data. Its services have default settings, and write to four kinds of mounts.
 // Every third stack is deployed with --compose. Besides faults, its steps have users' mistakes: a renamed service, a
 // mistyped volume, a constraint that excludes the data. Jobs meet drains, rollbacks and new versions of their secret.
+// From seed 2,000,000,000 on, the named volumes have standbys, which meet all of that, and failovers.
 package plan

@@ -26,7 +26,7 @@ type generator struct {
 func Generate(seed uint64, steps int) Day {
 	g := newGenerator(seed)
 	if seed >= FirstData {
-		g.dataDay(steps)
+		g.dataDay(steps, seed >= FirstStandby)
 		return g.day
 	}
 	for _, team := range Teams[:1+g.IntN(len(Teams))] {

@@ -45,6 +45,7 @@ type Stack struct {
 
 	Data     bool // it is that of a day of data
 	Compose  bool // it is deployed with --compose
+	Standbys bool // its named volumes have standbys
 	Mistyped bool // its external volume has a wrong name
 }
 

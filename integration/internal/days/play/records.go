@@ -3,6 +3,7 @@ package play
 import (
 	"context"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -76,6 +77,8 @@ func (t *turn) tellWords(e *errand) {
 		clear(t.deployed)
 	case "volume rm", "volume import":
 		o.GiveUp(args[0])
+	case "volume failover":
+		tellFailover(o, e.result.Stderr)
 	case "volume prune":
 		o.GiveUpNode(e.Flag("node"))
 	case "node rm":
@@ -84,6 +87,20 @@ func (t *turn) tellWords(e *errand) {
 		tellSettings(o, e.Flag("name"), e.Step)
 	case "svc update":
 		tellSettings(o, args[0], e.Step)
+	}
+}
+
+var failoverLoss = regexp.MustCompile(`the standby of (.*) on \S+ is \S+ old, so what was written after (.{19} \S+) is lost`)
+
+// tellFailover passes on what a failover has said that it gives up.
+func tellFailover(o *records.Observer, said string) {
+	loss := failoverLoss.FindStringSubmatch(said)
+	if loss == nil || strings.Contains(said, "nothing was lost") {
+		return
+	}
+	moment, _ := time.ParseInLocation(time.DateTime+" MST", loss[2], time.Local) //nolint:gosmopolitan // as the command has it
+	for name := range strings.SplitSeq(loss[1], ", ") {
+		o.FailOver(name, moment)
 	}
 }
 

@@ -90,7 +90,7 @@ func atLevel(t *testing.T, level int, test func(*cluster)) {
 	bubbletest.Run(t, func(t *testing.T) {
 		s := &store{st: state.New(), changed: make(chan struct{})}
 		h := &leader.Host{Store: s, Log: slog.New(slog.DiscardHandler)}
-		c := &cluster{New(h, services.New(h, nil, nil), networks.New(h, nil, func() []netip.Prefix { return nil })), s, t}
+		c := &cluster{New(h, services.New(h, nil, nil, nil), networks.New(h, nil, func() []netip.Prefix { return nil })), s, t}
 		c.apply(state.Command{InitCluster: &state.InitCluster{
 			Cluster: state.Cluster{ID: "cluster", Pools: prefixes("10.0.0.0/16", "fd00::/48")}, DefaultNetwork: idOf(spec.DefaultNetwork), Level: level,
 		}})

@@ -16,6 +16,7 @@ import (
 	jobsleader "github.com/shoalnet/shoal/internal/feature/jobs/onleader"
 	routesleader "github.com/shoalnet/shoal/internal/feature/routes/onleader"
 	"github.com/shoalnet/shoal/internal/feature/users/onleader/rights"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/backups"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
@@ -23,14 +24,15 @@ import (
 
 // Services answers the calls about services and tasks.
 type Services struct {
-	h      *leader.Host
-	faults *faults.Board
-	routes *routesleader.Routes
+	h       *leader.Host
+	faults  *faults.Board
+	routes  *routesleader.Routes
+	backups *backups.Backups
 }
 
 // New returns Services.
-func New(h *leader.Host, f *faults.Board, routes *routesleader.Routes) *Services {
-	return &Services{h, f, routes}
+func New(h *leader.Host, f *faults.Board, routes *routesleader.Routes, b *backups.Backups) *Services {
+	return &Services{h, f, routes, b}
 }
 
 // CreateService creates a service.
@@ -41,6 +43,11 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 	}
 	if sp.EndpointMode == "" {
 		sp.EndpointMode = spec.EndpointModeVIP
+	}
+	if !req.GetRestore() {
+		if err := s.backups.Check(ctx, spec.ServiceSpec{}, sp); err != nil {
+			return nil, err
+		}
 	}
 	s.orderNetworks(&sp, "")
 	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
@@ -120,6 +127,11 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 			unmoved = st.Unmoved(cmd.Ref)
 		}
 	})
+	if cmd.Spec != nil && !cmd.Restore && was.ID != "" {
+		if err := s.backups.Check(ctx, was.Spec, *cmd.Spec); err != nil {
+			return nil, err
+		}
+	}
 	res, err := s.h.ProposeWhenFree(ctx, state.Command{UpdateService: cmd})
 	if err != nil && cmd.Rollback {
 		s.h.Read(func(st *state.State) {

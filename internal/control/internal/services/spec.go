@@ -1,12 +1,15 @@
 package services
 
 import (
+	"cmp"
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	jobsleader "github.com/shoalnet/shoal/internal/feature/jobs/onleader"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/backups"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
+	"slices"
 )
 
 // serviceSpec returns a request's spec as it is proposed.
@@ -19,6 +22,11 @@ func (s *Services) serviceSpec(in *shoalv1.ServiceSpec) (sp spec.ServiceSpec, er
 // that don't exist yet are services', because a stack may create its services in any order.
 func (s *Services) SpecIn(st *state.State, in *shoalv1.ServiceSpec) (spec.ServiceSpec, error) {
 	sp, err := api.ToServiceSpec(in)
+	if len(sp.Volumes) > 0 { // the settings of a volume go with its mount
+		sp.Volumes = slices.DeleteFunc(sp.Volumes, func(v spec.VolumeSettings) bool {
+			return !slices.ContainsFunc(sp.Task.Mounts, func(m spec.Mount) bool { return m.Source == v.Name })
+		})
+	}
 	isService := func(name string) bool { v, err := st.Service(name); return err == nil && v.Spec.Name == name }
 	isNetwork := func(name string) bool { n, err := st.Network(name); return err == nil && n.Name == name }
 	for _, list := range []*[]string{&sp.AllowFrom, &sp.AllowTo} {
@@ -30,7 +38,7 @@ func (s *Services) SpecIn(st *state.State, in *shoalv1.ServiceSpec) (spec.Servic
 		err = sp.Task.TakeAPILabel(sp.Labels)
 	}
 	if err == nil {
-		err = jobsleader.Check(sp)
+		err = cmp.Or(jobsleader.Check(sp), backups.CheckTimes(sp))
 	}
 	if err == nil {
 		err = s.routes.Prepare(st, &sp)

@@ -163,6 +163,9 @@ func ofVolumes(all problems.Volumes) (out []incidents.Problem) {
 		for _, p := range list {
 			one := plain(p, likeKey("volume", p.Title), holdFinding)
 			one.Subject = service
+			if p.Kind == problems.KindJob { // a backup
+				one.Hold, one.Apart, one.Subject = holdJob, true, ""
+			}
 			out = append(out, one)
 		}
 	}

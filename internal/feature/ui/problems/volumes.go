@@ -35,6 +35,10 @@ func ReadVolumes(ctx context.Context, c *client.Client) (Volumes, error) {
 			p.Title = "Service " + w.Service + " reads another copy of its volume"
 		case spec.VolumeMajority:
 			p.Title = "One node has the majority of service " + w.Service
+		case spec.VolumeStandby:
+			p.Title = "The standby of volume " + w.Volume + " needs attention"
+		case spec.VolumeBackup:
+			p.Title, p.Kind = "The backup of "+spec.BackupSubject(w.Volume)+" has failed", KindJob
 		default:
 			p.Title = "Volume " + w.Volume + " needs attention"
 		}

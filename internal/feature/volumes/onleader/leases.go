@@ -3,6 +3,7 @@ package onleader
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/leader"
@@ -28,7 +29,15 @@ func (s *Volumes) RenewLeases(ctx context.Context, r *shoalv1.RenewLeasesRequest
 }
 
 // Begin notes the term in which leases are granted.
-func (s *Volumes) Begin(term uint64) { s.term = term }
+func (s *Volumes) Begin(term uint64) {
+	s.term = term
+	s.standbys.begin()
+}
 
-// Lead ends the leases that run out.
-func (s *Volumes) Lead(ctx context.Context) { s.leases.Lead(ctx, s.term) }
+// Lead ends the leases that run out, and keeps the standbys.
+func (s *Volumes) Lead(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.keepStandbys(ctx) })
+	s.leases.Lead(ctx, s.term)
+}

@@ -13,6 +13,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/backups"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/leases"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
@@ -21,11 +22,12 @@ import (
 
 // Volumes answers the calls about volumes, and keeps the leases of single writers.
 type Volumes struct {
-	h      *leader.Host
-	cfg    Config
-	moving moveProgress
-	leases *leases.Keeper
-	term   uint64
+	h        *leader.Host
+	cfg      Config
+	moving   moveProgress
+	leases   *leases.Keeper
+	term     uint64
+	standbys standbys
 }
 
 var _ interface {
@@ -45,7 +47,9 @@ type Config struct {
 // New returns Volumes.
 func New(h *leader.Host, cfg Config) *Volumes {
 	keeper := leases.New(leases.Config{Read: h.Read, Propose: h.Propose, Confirm: cfg.Confirm, Log: h.Log})
-	return &Volumes{h: h, cfg: cfg, leases: keeper}
+	s := &Volumes{h: h, cfg: cfg, leases: keeper}
+	s.standbys.begin()
+	return s
 }
 
 // syncWait is how long SyncVolumes waits for a change. It is also how often a move's progress arrives.
@@ -90,7 +94,8 @@ func (s *Volumes) moveInfo(st *state.State, m spec.VolumeMove) *shoalv1.VolumeMo
 		return id
 	}
 	out := &shoalv1.VolumeMove{Id: m.ID, Volumes: m.Volumes, From: m.From, To: m.To, FromName: name(m.From), ToName: name(m.To),
-		Phase: m.Phase, Drain: m.Drain, Leftover: m.Leftover, Message: m.Message, ChangedMs: m.Changed}
+		Phase: m.Phase, Drain: m.Drain, Leftover: m.Leftover, Message: m.Message, ChangedMs: m.Changed,
+		Standby: m.Standby, Failover: m.Failover, Lossless: m.Lossless, FromDown: st.Away(m.From) != ""}
 	out.CopiedBytes, out.TotalBytes = s.moving.bytes(m.ID)
 	if m.Active() {
 		wait := st.Data().MoveWait(m)
@@ -116,13 +121,18 @@ func (s *Volumes) ListVolumes(_ context.Context, req *shoalv1.ListVolumesRequest
 func (s *Volumes) List(st *state.State, req *shoalv1.ListVolumesRequest) (*shoalv1.ListVolumesResponse, error) {
 	resp := &shoalv1.ListVolumesResponse{}
 	resp.Tracked = st.VolumesIndex("") > 0
+	standbys, late := s.standbys.list(st)
+	saved, failed := backups.List(st)
 	if req.Copies {
 		resp.Copies = wireCopies(st.VolumeCopies())
+	}
+	if req.GetCopies() || req.GetSafety() {
+		resp.Standbys, resp.Backups = standbys, saved
 	}
 	for _, m := range st.Moves() {
 		resp.Moves = append(resp.Moves, s.moveInfo(st, m))
 	}
-	for _, w := range st.VolumeWarnings() {
+	for _, w := range slices.Concat(st.VolumeWarnings(), late, failed) {
 		resp.Warnings = append(resp.Warnings, &shoalv1.VolumeWarning{Kind: w.Kind, Volume: w.Volume, Service: w.Service,
 			Slot: int32(w.Slot), Node: w.Node, Message: w.Message, Hint: w.Hint})
 	}
@@ -151,11 +161,14 @@ func (s *Volumes) MoveVolume(ctx context.Context, r *shoalv1.MoveVolumeRequest) 
 	if r.GetGiveUp() && (r.GetFrom() == "" || r.GetTo() != "" || r.GetCancel()) {
 		return nil, leader.Invalid(errors.New("giving a volume up takes only its name and its node"))
 	}
-	if !r.GetGiveUp() && r.Cancel != (r.To == "") {
+	if other := r.GetGiveUp() || r.GetCancel() || r.GetTo() != ""; other && r.GetFailover() != "" {
+		return nil, leader.Invalid(errors.New("a failover takes only the volume's name and its standby"))
+	}
+	if plain := !r.GetGiveUp() && r.GetFailover() == ""; plain && r.Cancel != (r.To == "") {
 		return nil, leader.Invalid(errors.New("move of a volume: either name the node to move it to, or cancel the move"))
 	}
 	res, err := s.h.Propose(ctx, state.Command{MoveVolume: &state.MoveVolume{ID: leader.RequestID(r.Id, rpc.Incoming(ctx)),
-		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, GiveUp: r.GetGiveUp(), Now: time.Now().UnixMilli()}})
+		Name: r.Name, From: r.From, To: r.To, Cancel: r.Cancel, GiveUp: r.GetGiveUp(), Failover: r.GetFailover(), Now: time.Now().UnixMilli()}})
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +196,7 @@ func (s *Volumes) SyncVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest
 				return nil
 			}
 			answerNeeds(st.Data(), r, resp)
+			s.standbys.tell(st, r.GetNode(), resp)
 			for _, m := range st.Moves() {
 				if m.Leftover == r.Node || m.Active() && (m.From == r.Node || m.To == r.Node) {
 					resp.Moves = append(resp.Moves, s.moveInfo(st, m))
@@ -228,7 +242,7 @@ func answerNeeds(data state.Data, r *shoalv1.SyncVolumesRequest, resp *shoalv1.S
 
 // reportVolumes proposes what is new in a node's request.
 func (s *Volumes) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesRequest) error {
-	if len(r.Volumes) > state.MaxNodeVolumes || max(len(r.Steps), len(r.GetLocate())) > state.MaxNodeVolumes {
+	if len(r.Volumes) > state.MaxNodeVolumes || max(len(r.Steps), len(r.GetLocate()), len(r.GetStandbys())) > state.MaxNodeVolumes {
 		return leader.Invalid(fmt.Errorf("a node may report %d volumes at most", state.MaxNodeVolumes))
 	}
 	cmd := &state.ReportVolumes{Node: r.Node, Index: r.Index, Now: time.Now().UnixMilli()}
@@ -249,6 +263,7 @@ func (s *Volumes) reportVolumes(ctx context.Context, r *shoalv1.SyncVolumesReque
 			}
 			cmd.Found, cmd.Gone = st.VolumeNews(r.Node, r.Index, list)
 		}
+		s.standbys.hear(st, r)
 		s.moving.note(st.Moves(), r.Node, r.Steps)
 		for _, w := range r.Steps {
 			step := state.MoveStep{Move: w.GetMove(), Result: w.GetResult(), Message: leader.Cut(w.GetMessage(), leader.MaxSaid)}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalnet/shoal/internal/kernel/writes"
 )
 
 // at returns a path for a name in an open directory. Whatever happens to the directory's own path, it stays there.
@@ -121,6 +123,8 @@ func walk(ctx context.Context, dir *os.File, fn func(dir *os.File, path []string
 	return below(own, nil)
 }
 
-type inode struct{ device, number uint64 }
+type inode = writes.Inode
 
-func inodeOf(st *unix.Stat_t) inode { return inode{uint64(st.Dev), st.Ino} }
+func inodeOf(st *unix.Stat_t) inode { return writes.InodeOf(st) }
+
+func blockCount(size int64) int64 { return size/blockSize + min(size%blockSize, 1) }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"os"
+	"path"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -79,6 +81,19 @@ func readMeta(path string, st *unix.Stat_t) (*meta, error) {
 		m.Attributes[name] = bytes.Clone(buf[:n])
 	}
 	return m, nil
+}
+
+// sum returns a hash of all but the time of the last access.
+func (m *meta) sum(seed maphash.Seed) uint64 {
+	sum := maphash.Comparable(seed, struct {
+		mode, uid, gid uint32
+		mtime          unix.Timespec
+		flags          inodeflags.Flags
+	}{m.Mode, m.UID, m.GID, m.Mtime, m.Flags})
+	for name, value := range m.Attributes {
+		sum += maphash.Comparable(seed, [2]string{name, string(value)})
+	}
+	return sum
 }
 
 // readFlags adds the flags of a regular file or a directory.
@@ -169,31 +184,39 @@ func changeFlags(f *os.File, mask, flags inodeflags.Flags) error {
 	return nil
 }
 
-// lock sets the locks of a directory of the copy, and of all below it. It reports whether there are any.
-func (f *folder) lock(dir *os.File, name string) (some bool, err error) {
-	own, err := open(dir, name, unix.O_DIRECTORY)
+// Locks has the flags that keep files from changing, by path. A copy gets them when it is complete.
+type Locks map[string]inodeflags.Flags
+
+// Set gives the files of a copy their locks.
+func (l Locks) Set(dir string) error {
+	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return false, err
+		return err
 	}
-	defer own.Close()
-	for name, file := range f.files {
-		if file.locks == 0 {
-			continue
-		}
-		some = true
-		locked, err := open(own, name, unix.O_RDONLY)
+	defer root.Close()
+	for name, flags := range l {
+		f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 		if err == nil {
-			err = errors.Join(changeFlags(locked, inodeflags.Locks, file.locks), locked.Close())
+			err = errors.Join(changeFlags(f, inodeflags.Locks, flags), f.Sync(), f.Close())
 		}
 		if err != nil {
-			return true, named(name, err)
+			return named(name, err)
+		}
+	}
+	return nil
+}
+
+// addLocks adds the locks of a directory of the copy, and of all below it.
+func (f *folder) addLocks(to Locks, dir string) {
+	if f.locks != 0 {
+		to[dir] = f.locks
+	}
+	for name, file := range f.files {
+		if file.locks != 0 {
+			to[path.Join(dir, name)] = file.locks
 		}
 	}
 	for name, sub := range f.folders {
-		below, err := sub.lock(own, name)
-		if some = some || below; err != nil {
-			return some, named(name, err)
-		}
+		sub.addLocks(to, path.Join(dir, name))
 	}
-	return some || f.locks != 0, changeFlags(own, inodeflags.Locks, f.locks)
 }

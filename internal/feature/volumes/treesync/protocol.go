@@ -1,9 +1,15 @@
 // Package treesync makes a directory the same as one on another machine, in rounds that send only what has changed.
-// The source may change during all rounds but the last.
+// The copy is of one moment after a round during which the source has stood still.
 //
-// In a round the [Receiver] lists its files, with a hash of each block. [Send] then walks the source, and sends the
-// blocks that differ. It skips a file only if nobody had it open for writing when the receiver got it, and its inode
-// hasn't changed since. The receiver reads back what it writes, and compares each file's hashes with the sender's.
+// The first round compares. The [Receiver] lists its files, with a hash of each block. The [Source] then walks its
+// directory, and sends the blocks that differ. The receiver reads back what it writes, and compares each file's hashes
+// with the sender's.
+//
+// Later rounds follow. The source remembers what it has sent, and sends the changed names and pages. On ext4 the kernel
+// tells it which these are. Elsewhere it looks at each file, and skips one only if nobody had it open for writing in
+// the round before, and its inode hasn't changed since. A receiver can apply such a round again after a crash.
+//
+// With Shoal 1.1 on either side, each round compares.
 //
 // Owners, modes, times, hard and symbolic links, devices, holes, extended attributes and inode flags are kept, or the
 // round fails. Neither side follows a link, and no name leads out of the directory.
@@ -110,12 +116,18 @@ const (
 	kindEnter               // the entries up to kindLeave are in the directory Name; the first one is the root
 	kindLeave               // the directory has Meta, and no other names than those sent
 	kindSame                // the file Name is as the receiver has it
-	kindLink                // Name is a hard link to the path Target
+	kindLink                // Name is a hard link to the path Target, which is first put aside as Index if that is set
 	kindSpecial             // Name is a symbolic link to Target, a device, a pipe or a socket
 	kindFile                // the entries up to kindEnd change the regular file Name, of Size bytes
 	kindBlock               // Size bytes follow, for the block Index
 	kindHole                // the block Index is a hole
 	kindEnd                 // the file has Meta, Stamp, and blocks whose packed hashes have the hash Sum
+
+	// Only in rounds that follow.
+	kindRemove // Name is put aside as the number Index, until the round's end
+	kindPages  // Size bytes follow, for the offset Index
+	kindZeros  // Size bytes at the offset Index are zeros
+	kindCheck  // Size bytes at the offset Index should have the hash Sum
 )
 
 // entry is one message of the sender.
@@ -131,7 +143,15 @@ type entry struct {
 	Sum    hash
 	Disk   usage
 	Flags  inodeflags.Flags // of kindEnter and kindFile
-	// The first entry is of kindProgress. It says whether the hashes use the receiver's key, and whether the round
+	// Fresh is set for a file or directory that the receiver lacks.
+	Fresh bool
+	// Partial is set for a directory whose other names stay, and for a special file that only gets Meta.
+	Partial bool
+	// Aside is set if Target is among what was put aside.
+	Aside bool
+	// Locks, at the end of the root, has the flags that the complete copy gets, by path.
+	Locks Locks
+	// The first entry of a round that compares is of kindProgress. It says whether the hashes use the receiver's key, and whether the round
 	// is the last.
 	Keyed, Last bool
 }

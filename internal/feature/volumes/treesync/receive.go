@@ -2,15 +2,16 @@ package treesync
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -34,7 +35,7 @@ func (e linkError) Unwrap() error { return e.error }
 // Receiver keeps a copy in a directory, which nothing else may change. It goes on with what an earlier Receiver has
 // left there. It is not safe for concurrent use.
 type Receiver struct {
-	Dir string
+	Dir string // beside which it keeps a temporary directory
 	// Progress is told how many of the source's bytes a round has handled, and how many there are. It may be nil.
 	Progress func(done, total int64)
 
@@ -44,9 +45,11 @@ type Receiver struct {
 	keyed func([]byte) hash
 	tree  *folder // nil: Dir wasn't read yet
 	total int64   // 0: not measured yet
+	locks Locks   // of the last round
 }
 
-// folder has the directories and regular files of a directory of the copy. A file's further names are not in it.
+// folder has the directories and regular files of a directory of the copy. A file's further names are not in it. Only
+// Round keeps folders; they are nil elsewhere.
 type folder struct {
 	folders map[string]*folder
 	files   map[string]*file
@@ -113,29 +116,77 @@ func (r *Receiver) Resume(ctx context.Context) error {
 	return nil
 }
 
-// Round is the receiver's part of one round: it writes its list to out, and applies the changes that it reads from
-// in. It returns how many bytes of files it has written, once they are on the disk. After an error, another round
+// Round is the receiver's part of a round that compares: it writes its list to out, and applies the changes that it reads
+// from in. It returns how many bytes of files it has written, once they are on the disk. After an error, another round
 // goes on from where this one ended.
 func (r *Receiver) Round(ctx context.Context, in io.Reader, out io.Writer) (written int64, err error) {
-	if err := r.Resume(ctx); err != nil {
+	if err := r.list(ctx, out, r.total == 0); err != nil {
 		return 0, err
+	}
+	return r.apply(&round{Receiver: r, ctx: ctx}, in)
+}
+
+// Follow is Round for a source that follows. With last, the copy gets its locks.
+func (r *Receiver) Follow(ctx context.Context, in io.Reader, last bool) (written int64, err error) {
+	r.tree = nil
+	if err := r.Settle(); err != nil {
+		return 0, err
+	}
+	written, err = r.apply(&round{Receiver: r, ctx: ctx, last: last}, in)
+	if err != nil {
+		return written, err
+	}
+	return written, r.Settle()
+}
+
+// List is the first half of Round, for a caller that saves the changes, and gives them to Replay later.
+func (r *Receiver) List(ctx context.Context, out io.Writer) error {
+	r.tree = nil // the disk has the last word
+	defer func() { r.tree = nil }()
+	return r.list(ctx, out, false)
+}
+
+// Replay applies a saved round of any kind. After a crash it has to be called for the same round again. When the round
+// is no longer saved, call Settle. differs is set if the copy isn't as the source has sent it earlier.
+func (r *Receiver) Replay(ctx context.Context, in io.Reader) (differs bool, err error) {
+	r.tree = nil
+	x := &round{Receiver: r, ctx: ctx, saved: true}
+	_, err = r.apply(x, in)
+	return x.differs, err
+}
+
+// Settle removes what a round has put aside.
+func (r *Receiver) Settle() error {
+	if err := inodeflags.RemoveAll(r.Dir + asideSuffix); err != nil {
+		return &DiskError{err}
+	}
+	return nil
+}
+
+// Locks returns those that the copy still lacks.
+func (r *Receiver) Locks() Locks { return r.locks }
+
+func (r *Receiver) list(ctx context.Context, out io.Writer, measure bool) error {
+	if err := r.Resume(ctx); err != nil {
+		return err
 	}
 	w := bufio.NewWriterSize(out, blockSize)
 	enc := gob.NewEncoder(w)
-	if err := errors.Join(r.tree.list(enc, "."), enc.Encode(listed{Measure: r.total == 0, Key: r.key}), w.Flush()); err != nil {
-		return 0, err
-	}
-	root, err := os.OpenRoot(r.Dir)
+	return errors.Join(r.tree.list(enc, "."), enc.Encode(listed{Measure: measure, Key: r.key}), w.Flush())
+}
+
+func (r *Receiver) apply(x *round, in io.Reader) (written int64, err error) {
+	x.root, err = os.OpenRoot(r.Dir)
 	if err != nil {
 		return 0, &DiskError{err}
 	}
-	defer root.Close()
-	dir, err := root.Open(".")
+	defer x.close()
+	dir, err := x.root.Open(".")
 	if err != nil {
 		return 0, &DiskError{err}
 	}
 	defer dir.Close()
-	x := &round{Receiver: r, ctx: ctx, root: root, in: bufio.NewReader(in), buf: make([]byte, blockSize), hash: hashOf}
+	x.in, x.buf, x.hash = bufio.NewReaderSize(in, blockSize/2), make([]byte, blockSize), hashOf
 	x.dec = gob.NewDecoder(x.in)
 	err = x.all(dir)
 	if link := (linkError{}); errors.As(err, &link) {
@@ -173,6 +224,11 @@ type round struct {
 	written int64
 	hash    func([]byte) hash // the sender's
 	last    bool
+
+	saved    bool     // its caller has made sure of room
+	aside    *os.Root // nil: not needed yet
+	unsynced []*os.File
+	differs  bool
 }
 
 // next returns the next entry that isn't about progress.
@@ -193,7 +249,7 @@ func (r *round) next() (entry, error) {
 }
 
 func (r *round) tell(done int64) {
-	if r.Progress != nil {
+	if r.Progress != nil && r.tree != nil {
 		r.Progress(min(done, r.total), r.total)
 	}
 }
@@ -213,29 +269,25 @@ func (r *round) all(dir *os.File) error {
 	if e.Kind != kindEnter {
 		return errProtocol
 	}
-	if len(r.tree.files)+len(r.tree.folders) == 0 {
+	if r.tree != nil && len(r.tree.files)+len(r.tree.folders) == 0 {
 		_ = applyEarlyFlags(dir, e.Flags) // the directory's end checks them
 	}
-	if err := r.directory(dir, ".", r.tree, 0); err != nil {
+	if err := r.directory(dir, ".", r.tree, e.Partial, 0); err != nil || r.temporary {
 		return err
 	}
-	if r.temporary {
-		return nil
+	if r.tree != nil { // a sender of 1.1.0 has no list of them
+		r.locks = Locks{}
+		r.tree.addLocks(r.locks, ".")
 	}
-	if r.last {
-		locked, err := r.tree.lock(dir, ".")
-		if locked {
-			r.tree = nil // Resume unlocks the copy for a further round
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := unix.Syncfs(int(dir.Fd())); err != nil {
+	if err := r.sync(dir); err != nil {
 		return fmt.Errorf("write the copy to the disk: %w", err)
 	}
 	r.tell(r.total)
-	return nil
+	if !r.last || len(r.locks) == 0 {
+		return nil
+	}
+	r.tree = nil // Resume unlocks the copy for a further round
+	return r.locks.Set(r.Dir)
 }
 
 // hasRoomForAll fails if the disk has no room for what the copy still lacks of the source.
@@ -247,8 +299,11 @@ func (r *round) hasRoomForAll(dir *os.File, total entry) error {
 	return hasRoom(dir, usage{total.Disk.Bytes - have.Bytes, total.Disk.Inodes - have.Inodes})
 }
 
-// directory applies the entries up to the end of a directory.
-func (r *round) directory(dir *os.File, full string, in *folder, depth int) error {
+// directory applies the entries up to the end of a directory. Unless it is partial, it has no other names then.
+func (r *round) directory(dir *os.File, full string, in *folder, partial bool, depth int) error {
+	if partial && in != nil {
+		return errProtocol
+	}
 	seen := map[string]bool{}
 	for {
 		e, err := r.next()
@@ -256,43 +311,61 @@ func (r *round) directory(dir *os.File, full string, in *folder, depth int) erro
 			return err
 		}
 		if e.Kind == kindLeave {
-			return named(full, r.leave(dir, in, seen, e.Meta))
+			if !partial {
+				err = removeOthers(dir, in, seen)
+			}
+			return named(full, cmp.Or(err, r.leave(dir, in, e)))
 		}
-		if e.Name == "" || e.Name == "." || e.Name == ".." || strings.ContainsAny(e.Name, "/\x00") || seen[e.Name] {
+		if !isName(e.Name) || seen[e.Name] {
 			return errProtocol
 		}
-		seen[e.Name] = true
-		if e.Kind != kindSame {
-			if err := hasRoomForName(dir, e.Name); err != nil {
-				return named(path.Join(full, e.Name), err)
-			}
+		if !partial {
+			seen[e.Name] = true
 		}
-		switch full := path.Join(full, e.Name); e.Kind {
-		case kindEnter:
-			err = r.enter(dir, e, full, in, depth+1)
-		case kindSame:
-			if in.files[e.Name] == nil {
-				err = errProtocol
-			}
-		case kindLink:
-			err = named(full, r.link(dir, full, in, e))
-		case kindSpecial:
-			err = named(full, special(dir, in, e))
-		case kindFile:
-			err = named(full, r.file(dir, in, e))
-		default:
-			err = errProtocol
-		}
-		if err != nil {
+		if err := r.name(dir, path.Join(full, e.Name), in, e, depth); err != nil {
 			return err
 		}
 	}
 }
 
+func isName(name string) bool {
+	return !slices.Contains([]string{"", ".", ".."}, name) && !strings.ContainsAny(name, "/\x00")
+}
+
+// name applies an entry about one name of a directory.
+func (r *round) name(dir *os.File, full string, in *folder, e entry, depth int) error {
+	if e.Kind != kindSame && e.Kind != kindRemove && !r.saved {
+		if err := hasRoomForName(dir, e.Name); err != nil {
+			return named(full, err)
+		}
+	}
+	switch e.Kind {
+	case kindEnter:
+		return r.enter(dir, e, full, in, depth+1)
+	case kindSame:
+		if in != nil && in.files[e.Name] != nil {
+			return nil
+		}
+	case kindLink:
+		return named(full, r.link(dir, full, in, e))
+	case kindSpecial:
+		return named(full, special(dir, in, e))
+	case kindFile:
+		return named(full, r.file(dir, in, e))
+	case kindRemove:
+		if in == nil {
+			return named(full, r.putAside(dir, e))
+		}
+	}
+	return errProtocol
+}
+
 // remove takes whatever has a name out of a directory of the copy.
 func remove(dir *os.File, in *folder, name string) error {
-	delete(in.files, name)
-	delete(in.folders, name)
+	if in != nil {
+		delete(in.files, name)
+		delete(in.folders, name)
+	}
 	if err := unix.Unlinkat(int(dir.Fd()), name, 0); err == nil || errors.Is(err, unix.ENOENT) {
 		return nil
 	}
@@ -303,12 +376,22 @@ func (r *round) enter(parent *os.File, e entry, full string, in *folder, depth i
 	if depth > MaxDepth {
 		return errProtocol
 	}
-	name, isNew := e.Name, in.folders[e.Name] == nil
+	name, isNew, own := e.Name, e.Fresh, (*folder)(nil)
+	if in != nil {
+		own = in.folders[name]
+		isNew = own == nil
+	} else if !e.Partial {
+		st, err := lstat(parent, name)
+		isNew = err != nil || !isType(st.Mode, unix.S_IFDIR)
+	}
 	if isNew {
 		if err := errors.Join(remove(parent, in, name), unix.Mkdirat(int(parent.Fd()), name, 0o700)); err != nil {
 			return named(full, err)
 		}
-		in.folders[name] = newFolder()
+	}
+	if isNew && in != nil {
+		own = newFolder()
+		in.folders[name] = own
 	}
 	dir, err := open(parent, name, unix.O_DIRECTORY)
 	if err != nil {
@@ -320,11 +403,11 @@ func (r *round) enter(parent *os.File, e entry, full string, in *folder, depth i
 			return named(full, err)
 		}
 	}
-	return r.directory(dir, full, in.folders[name], depth)
+	return r.directory(dir, full, own, e.Partial, depth)
 }
 
-// leave removes the names that the source no longer has, and completes the directory.
-func (r *round) leave(dir *os.File, in *folder, seen map[string]bool, m *meta) error {
+// removeOthers removes the names that the source no longer has.
+func removeOthers(dir *os.File, in *folder, seen map[string]bool) error {
 	again, err := open(dir, ".", unix.O_DIRECTORY) // Btrfs lists only the names that were there when it was opened
 	if err != nil {
 		return err
@@ -343,14 +426,26 @@ func (r *round) leave(dir *os.File, in *folder, seen map[string]bool, m *meta) e
 	for name := range seen {
 		return fmt.Errorf("%s is missing in the copy", name)
 	}
-	if err := m.apply(at(dir, "."), unix.S_IFDIR); err != nil || r.temporary {
+	return nil
+}
+
+// leave completes a directory.
+func (r *round) leave(dir *os.File, in *folder, e entry) error {
+	if err := e.Meta.apply(at(dir, "."), unix.S_IFDIR); err != nil || r.temporary {
 		return err
 	}
-	in.locks = m.Flags & inodeflags.Locks
-	return applyFlags(dir, m.Flags)
+	r.locks = e.Locks
+	if in != nil { // the root comes last
+		in.locks = e.Meta.Flags & inodeflags.Locks
+	}
+	r.syncLater(dir)
+	return applyFlags(dir, e.Meta.Flags)
 }
 
 func (r *round) link(dir *os.File, full string, in *folder, e entry) error {
+	if e.Index != 0 {
+		return r.linkFromAside(dir, in, e)
+	}
 	if err := remove(dir, in, e.Name); err != nil {
 		return err
 	}
@@ -361,11 +456,17 @@ func special(dir *os.File, in *folder, e entry) error {
 	if e.Meta == nil {
 		return errProtocol
 	}
+	kind := e.Meta.Mode & unix.S_IFMT
+	if e.Partial {
+		if st, err := lstat(dir, e.Name); err != nil || !isType(st.Mode, kind) {
+			return cmp.Or(err, errProtocol)
+		}
+		return e.Meta.apply(at(dir, e.Name), kind)
+	}
 	err := remove(dir, in, e.Name)
 	if err != nil {
 		return err
 	}
-	kind := e.Meta.Mode & unix.S_IFMT
 	switch kind {
 	case unix.S_IFLNK:
 		err = unix.Symlinkat(e.Target, int(dir.Fd()), e.Name)
@@ -378,147 +479,4 @@ func special(dir *os.File, in *folder, e entry) error {
 		return err
 	}
 	return e.Meta.apply(at(dir, e.Name), kind)
-}
-
-// file applies the entries up to the end of a regular file.
-func (r *round) file(dir *os.File, in *folder, head entry) error {
-	have, flags := in.files[head.Name], unix.O_RDWR
-	if have == nil {
-		if err := remove(dir, in, head.Name); err != nil {
-			return err
-		}
-		have, flags = &file{blocks: blocks{}}, flags|unix.O_CREAT|unix.O_EXCL
-	}
-	f, err := open(dir, head.Name, flags)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	in.files[head.Name], have.stamp = have, stamp{}
-	if flags&unix.O_CREAT != 0 && head.Flags != 0 {
-		if err := applyEarlyFlags(f, head.Flags); err != nil {
-			return err
-		}
-	}
-	if err := have.resize(f, head.Size); err != nil {
-		return err
-	}
-	before := r.written
-	for {
-		e, err := r.next()
-		if err != nil {
-			return err
-		}
-		if e.Kind == kindEnd {
-			if r.hash(have.blocks.pack()) != e.Sum {
-				return errors.New("the copy differs from the source: check the disks of both nodes")
-			}
-			have.stamp = e.Stamp
-			if err := e.Meta.apply(at(dir, head.Name), unix.S_IFREG); err != nil || r.temporary {
-				return err
-			}
-			if r.written-before >= blockSize/2 {
-				_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only a hint
-			}
-			have.locks = e.Meta.Flags & inodeflags.Locks
-			return applyFlags(f, e.Meta.Flags)
-		}
-		if e.Index < 0 || e.Index >= blockCount(have.size) {
-			return errProtocol
-		}
-		data := r.buf[:min(blockSize, have.size-e.Index*blockSize)]
-		switch {
-		case e.Kind == kindHole:
-			delete(have.blocks, e.Index)
-			err = punch(f, e.Index*blockSize, len(data))
-		case e.Kind == kindBlock && e.Size == int64(len(data)):
-			err = r.block(f, have, e.Index, data, head.Sparse)
-		default:
-			err = errProtocol
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// resize changes the length of a file. The block in which the shorter length ends is no longer the one of its hash.
-func (have *file) resize(f *os.File, size int64) error {
-	if size == have.size {
-		return nil
-	}
-	if size < 0 {
-		return errProtocol
-	}
-	maps.DeleteFunc(have.blocks, func(index int64, _ hash) bool { return index >= blockCount(size) })
-	shorter := min(size, have.size)
-	if _, ok := have.blocks[shorter/blockSize]; ok && shorter%blockSize != 0 {
-		have.blocks[shorter/blockSize] = hash{}
-	}
-	have.size = size
-	return f.Truncate(size)
-}
-
-// writeAhead is after how many bytes the receiver has the kernel begin to write a file to the disk.
-const writeAhead = 8 << 20
-
-// block reads a block from the connection, writes it, and notes the hash of what the file has there now.
-func (r *round) block(f *os.File, have *file, index int64, data []byte, sparse bool) error {
-	if _, err := io.ReadFull(r.in, data); err != nil {
-		return linkError{err}
-	}
-	offset := index * blockSize
-	_, had := have.blocks[index]
-	if !had || sparse {
-		if err := hasRoom(f, usage{Bytes: int64(len(data))}); err != nil {
-			return err
-		}
-	}
-	var err error
-	if sparse {
-		err = writeSparse(f, offset, data, had)
-	} else {
-		_, err = f.WriteAt(data, offset)
-	}
-	if err == nil && !r.temporary {
-		_, err = f.ReadAt(data, offset)
-	}
-	if err != nil {
-		return err
-	}
-	have.blocks[index] = r.hash(data)
-	r.written += int64(len(data))
-	if end := offset + blockSize; end%writeAhead == 0 && !r.temporary {
-		_ = unix.SyncFileRange(int(f.Fd()), end-writeAhead, writeAhead, unix.SYNC_FILE_RANGE_WRITE) // only a hint
-	}
-	return nil
-}
-
-// writeSparse writes a block, with holes in the place of pages of zeros.
-func writeSparse(f *os.File, offset int64, data []byte, had bool) error {
-	if had {
-		if err := punch(f, offset, len(data)); err != nil {
-			return err
-		}
-	}
-	for from := 0; from < len(data); {
-		to := from
-		for to < len(data) && !isZero(data[to:min(to+pageSize, len(data))]) {
-			to = min(to+pageSize, len(data))
-		}
-		if _, err := f.WriteAt(data[from:to], offset+int64(from)); err != nil {
-			return err
-		}
-		from = to + pageSize
-	}
-	return nil
-}
-
-// punch makes a part of a file a hole, or zeros on a file system without holes.
-func punch(f *os.File, offset int64, size int) error {
-	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, offset, int64(size))
-	if errors.Is(err, unix.EOPNOTSUPP) {
-		_, err = f.WriteAt(zeros[:size], offset)
-	}
-	return err
 }

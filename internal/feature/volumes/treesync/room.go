@@ -67,3 +67,29 @@ func hasRoomForName(dir *os.File, name string) error {
 	}
 	return err
 }
+
+// HasRoom fails if so many more bytes would fill the disk of a directory.
+func HasRoom(path string, bytes int64) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return hasRoom(dir, usage{Bytes: bytes})
+}
+
+// ContentsOf is Source.Contents for a directory that no round has seen.
+func ContentsOf(ctx context.Context, path string) (c Contents, err error) {
+	root, err := os.Open(path)
+	if err != nil {
+		return c, err
+	}
+	defer root.Close()
+	err = walk(ctx, root, func(dir *os.File, path []string, st *unix.Stat_t) error {
+		if isType(st.Mode, unix.S_IFREG) {
+			c.add(diskSize(st), birthOf(dir, path[len(path)-1]))
+		}
+		return nil
+	})
+	return c, err
+}

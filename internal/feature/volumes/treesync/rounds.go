@@ -1,9 +1,9 @@
 package treesync
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,55 +33,45 @@ func CatchUp(round func() (int64, error)) error {
 // Mirror keeps a temporary copy of a directory on the same machine. The copy has no inode flags, and isn't flushed to
 // the disk. A Mirror is not safe for concurrent use.
 type Mirror struct {
-	from     string
+	source   Source
 	receiver Receiver
-	leased   map[inode]*os.File
-	metLease bool // in a frozen round
 }
 
-// NewMirror returns a Mirror into the empty directory to. Call Close after its last round.
+// NewMirror returns a Mirror into the empty directory to, beside which it keeps further files. Call Close after its last
+// round.
 func NewMirror(from, to string) *Mirror {
-	return &Mirror{from: from, receiver: Receiver{Dir: to, temporary: true}, leased: map[inode]*os.File{}}
+	return &Mirror{Source{Dir: from, Scratch: to, temporary: true}, Receiver{Dir: to, temporary: true}}
 }
 
-// Round brings the copy up to date, and returns how many bytes it has written. With frozen, the caller has frozen the
-// writers. The copy is then of one moment, or Round fails with ErrChanged or ErrLeased, and may be tried again.
-func (m *Mirror) Round(ctx context.Context, frozen bool) (int64, error) {
+// Round brings the copy up to date.
+func (m *Mirror) Round(ctx context.Context, writers Writers) (sent Sent, err error) {
 	listR, listW := io.Pipe()
 	changesR, changesW := io.Pipe()
-	sent := make(chan struct{})
+	follows, done := m.source.Follows(), make(chan struct{})
+	var failed error
 	go func() { // ends when its pipes are closed
-		defer close(sent)
-		s := &sender{ctx: ctx, last: frozen, mirror: m}
-		err := s.send(m.from, listR, changesW)
-		_, _ = changesW.CloseWithError(err), listR.CloseWithError(err)
+		defer close(done)
+		sent, failed = m.source.Send(ctx, listR, changesW, writers)
+		_, _ = changesW.CloseWithError(failed), listR.CloseWithError(failed)
 	}()
-	written, err := m.receiver.Round(ctx, changesR, listW)
-	_, _ = changesR.Close(), listW.Close()
-	<-sent
-	return written, err
-}
-
-// maxLeased bounds the files that a Mirror keeps open.
-const maxLeased = 4096
-
-// keepOpen keeps a program from taking a file's write lease again, which it couldn't give up while it is frozen.
-func (m *Mirror) keepOpen(f *os.File) {
-	if st, err := fstat(f); err == nil && m.leased[inodeOf(st)] == nil && len(m.leased) < maxLeased {
-		if kept, err := os.Open(descriptor(f)); err == nil {
-			m.leased[inodeOf(st)] = kept
-		}
+	if follows {
+		_, err = m.receiver.Follow(ctx, changesR, false)
+	} else {
+		_, err = m.receiver.Round(ctx, changesR, listW)
 	}
+	if err == nil {
+		_, err = io.Copy(io.Discard, changesR)
+	}
+	_, _ = changesR.Close(), listW.Close()
+	<-done
+	if err != nil {
+		m.source.Reset()
+	}
+	return sent, cmp.Or(err, failed)
 }
 
 // Close gives up the source's files. The copy stays.
-func (m *Mirror) Close() (err error) {
-	for _, f := range m.leased {
-		err = errors.Join(err, f.Close())
-	}
-	clear(m.leased)
-	return err
-}
+func (m *Mirror) Close() error { return m.source.Close() }
 
 // Fingerprint returns a value that changes with the name or the stamp of any file below a directory.
 func Fingerprint(ctx context.Context, dir string) (sum [16]byte, err error) {

@@ -2,7 +2,6 @@ package treesync
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -11,70 +10,77 @@ import (
 	"maps"
 	"os"
 	"path"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/kernel/inodeflags"
 )
 
 const (
 	// SettleTime is how long ago a file must have changed before a later change is sure to give it another stamp.
-	// A round reads the files again that were younger in the round before.
+	// A round looks at the files again that were younger in the round before.
 	SettleTime = time.Second
 	// progressEvery is the longest time without a message, unless the disk hangs.
 	progressEvery = 200 * time.Millisecond
-	// leaseWait is how long a program may take to give up its lease. By default the kernel ends it after 45 s.
-	leaseWait = 2 * time.Minute
-	// closeWait is how long the last round waits for a file to be closed. io_uring does that after its program's end.
-	closeWait = 10 * time.Second
-	// Up to maxReaders goroutines compare a file with its copy, each at least minShare blocks.
-	maxReaders = 4
-	minShare   = 32
 )
 
-// Errors of the last round.
+// Errors of a round whose writers don't run.
 var (
 	ErrChanged = errors.New("it changed during the last round of the copy: stop the program that writes to it")
 	ErrLeased  = errors.New("a program keeps its lease on it: stop that program")
 	errOpen    = errors.New("a program on the node still has it open for writing: stop that program")
 )
 
-// Send is the source's part of one round: it reads the receiver's list from in, and writes the changes to out. With
-// last, the writers have ended, and it fails if it sees the source change or finds a file open for writing.
-func Send(ctx context.Context, dir string, in io.Reader, out io.Writer, last bool) error {
-	return (&sender{ctx: ctx, last: last}).send(dir, in, out)
-}
+// ErrReplaced says that the source is another directory than in the round before. The next round compares.
+var ErrReplaced = errors.New("its directory was replaced")
 
+// sender is the state of one round.
 type sender struct {
-	ctx    context.Context
-	last   bool
-	mirror *Mirror // nil: the receiver is on another machine
+	*known
+	ctx     context.Context
+	source  *Source
+	writers Writers
 
 	hash    func([]byte) hash
-	have    map[string]listed // by path
-	links   map[inode]string  // the first path of each file with several
-	stamps  map[uint64]bool   // showsAllWrites, by device
+	have    map[string]listed // by path; nil: the round follows
+	shows   map[uint64]bool   // showsAllWrites, by device
 	buffers [maxReaders][]byte
 
-	mu   sync.Mutex // guards the rest while several goroutines read a file
-	w    *bufio.Writer
-	enc  *gob.Encoder
-	done int64
-	told time.Time
+	mu      sync.Mutex // guards the rest while several goroutines read a file
+	w       *bufio.Writer
+	enc     *gob.Encoder
+	opening []entry // the directories and the file that begin before the next entry
+	sent    Sent
+	changed bool
+	waited  time.Duration
+	done    int64
+	told    time.Time
 }
 
-func (s *sender) send(dir string, in io.Reader, out io.Writer) error {
-	root, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	s.w = bufio.NewWriterSize(out, 4*blockSize)
-	s.enc, s.have, s.links, s.stamps = gob.NewEncoder(s.w), map[string]listed{}, map[inode]string{}, map[uint64]bool{}
+func newSender(ctx context.Context, source *Source, out io.Writer, writers Writers) *sender {
+	s := &sender{ctx: ctx, source: source, writers: writers, shows: map[uint64]bool{}, told: time.Now()}
+	s.w = bufio.NewWriterSize(timed{out, &s.waited}, 4*blockSize)
+	s.enc = gob.NewEncoder(s.w)
+	return s
+}
+
+// timed adds up how long writes take.
+type timed struct {
+	io.Writer
+	total *time.Duration
+}
+
+func (t timed) Write(b []byte) (int, error) {
+	defer func(began time.Time) { *t.total += time.Since(began) }(time.Now())
+	return t.Writer.Write(b)
+}
+
+// readList begins a round that compares.
+func (s *sender) readList(root *os.File, in io.Reader) error {
+	s.have = map[string]listed{}
 	var file listed
 	for dec := gob.NewDecoder(io.LimitReader(in, maxList)); ; s.have[file.Path] = file {
 		file = listed{}
@@ -85,21 +91,77 @@ func (s *sender) send(dir string, in io.Reader, out io.Writer) error {
 			break
 		}
 	}
-	first := entry{Kind: kindProgress, Last: s.last}
+	first := entry{Kind: kindProgress, Last: s.writers == Ended}
 	s.hash, first.Keyed = keyedHash(file.Key)
-	if err := s.enc.Encode(first); err != nil {
+	if err := s.enc.Encode(first); err != nil || !file.Measure {
 		return err
 	}
-	if file.Measure {
-		size, disk, err := measure(s.ctx, root, func() error { return s.progress(0) })
-		if err := errors.Join(err, s.enc.Encode(entry{Kind: kindTotal, Size: size, Disk: disk})); err != nil {
+	size, disk, err := measure(s.ctx, root, func() error { return s.progress(0) })
+	return errors.Join(err, s.enc.Encode(entry{Kind: kindTotal, Size: size, Disk: disk}))
+}
+
+func (s *sender) all(root *os.File) (Sent, error) {
+	s.known, s.waited = s.source.known, 0
+	began := time.Now()
+	if s.writers == Ended {
+		s.warmOpenFiles()
+	}
+	s.begin()
+	st, err := fstat(root)
+	if err != nil {
+		return s.sent, err
+	}
+	if s.root != nil && s.root.id != inodeOf(st) {
+		return s.sent, ErrReplaced
+	}
+	if err := s.directory(root, nil, s.root, ".", "."); err != nil {
+		return s.sent, err
+	}
+	s.end(began) // first, because the number of a removed file may be another one's now
+	if s.writers != Running && s.hear() {
+		if err := s.skip(s.root, ErrChanged); err != nil {
+			return s.sent, fmt.Errorf("a file in it: %w", err)
+		}
+	}
+	s.sent.Still = s.have == nil && s.seesAll() && !s.changed
+	s.sent.Work = time.Since(began) - s.waited
+	return s.sent, s.w.Flush()
+}
+
+// warmOpenFiles has the last round see whether the files are closed now.
+func (s *sender) warmOpenFiles() {
+	for _, o := range s.objects {
+		if o.kind == unix.S_IFREG && !o.closed {
+			s.warm(o)
+		}
+	}
+}
+
+// emit sends an entry, after those that it is in.
+func (s *sender) emit(e entry) error {
+	if err := s.open(); err != nil {
+		return err
+	}
+	return s.enc.Encode(e)
+}
+
+func (s *sender) open() error {
+	for _, e := range s.opening {
+		if err := s.enc.Encode(e); err != nil {
 			return err
 		}
 	}
-	if err := s.directory(root, ".", ".", 0); err != nil {
-		return err
+	s.opening, s.changed = s.opening[:0], true
+	return nil
+}
+
+// close ends a directory or a file. Unless needed is set, it sends nothing of one in which nothing was sent.
+func (s *sender) close(end entry, needed bool) error {
+	if len(s.opening) > 0 && !needed {
+		s.opening = s.opening[:len(s.opening)-1]
+		return nil
 	}
-	return s.w.Flush()
+	return s.emit(end)
 }
 
 // progress counts bytes as handled, and tells the receiver from time to time.
@@ -111,73 +173,199 @@ func (s *sender) progress(bytes int64) error {
 	return errors.Join(s.ctx.Err(), s.enc.Encode(entry{Kind: kindProgress, Size: s.done}), s.w.Flush())
 }
 
-// vanished returns nil for an error that only says that a name is gone or has another type. A later round sends it.
-func (s *sender) vanished(err error) error {
-	for _, e := range []error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ENXIO, unix.EINVAL, ErrChanged} {
-		if errors.Is(err, e) && !s.last {
-			return nil
-		}
+// skip returns nil for an error that only says that a name is gone or has changed. The next round looks at its
+// directory again.
+func (s *sender) skip(in *node, err error) error {
+	moved := slices.ContainsFunc([]error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ENXIO, unix.EINVAL, ErrChanged},
+		func(e error) bool { return errors.Is(err, e) })
+	leased := errors.Is(err, ErrLeased) && s.writers == Frozen
+	if _, midway := errors.AsType[sendError](err); midway || s.writers == Ended || in == nil {
+		return err
 	}
-	return err
+	if !moved && !leased {
+		return err
+	}
+	s.warm(in.object)
+	s.changed = true
+	if s.writers == Frozen && s.sent.Disturbed == nil {
+		s.sent.Disturbed = ErrChanged
+	}
+	if leased {
+		s.sent.Disturbed = err
+	}
+	return nil
 }
 
 // meta reads what a file has beside its contents. f is the file if it is regular or a directory, and otherwise nil.
 func (s *sender) meta(path string, st *unix.Stat_t, f *os.File) (*meta, error) {
 	m, err := readMeta(path, st)
-	if err == nil && f != nil && s.mirror == nil {
+	if err == nil && f != nil && !s.source.temporary {
 		err = m.readFlags(f)
 	}
 	return m, err
 }
 
-func (s *sender) directory(parent *os.File, name, full string, depth int) error {
-	if depth > MaxDepth {
-		return fmt.Errorf("directories are nested more than %d deep", MaxDepth)
+// record notes an object's state as the receiver gets it, and reports whether it has had another.
+func (s *sender) record(o *object, st *unix.Stat_t, m *meta) (differs bool) {
+	sum := m.sum(s.sums.seed)
+	differs = sum != o.metaSum || o.kind == unix.S_IFREG && st.Size != o.stamp.Size
+	o.stamp, o.settled, o.metaSum, o.bytes = stampOf(st), isSettled(st), sum, diskSize(st)
+	o.locks = m.Flags & inodeflags.Locks
+	if o.locks != 0 {
+		s.source.locked[o] = true
 	}
+	return differs
+}
+
+func isSettled(st *unix.Stat_t) bool { return time.Since(time.Unix(st.Ctim.Unix())) > SettleTime }
+
+// directory sends the changes in the directory n, or all of a new one if n is nil.
+func (s *sender) directory(parent *os.File, in, n *node, name, full string) error {
 	dir, err := open(parent, name, unix.O_DIRECTORY)
 	if err != nil {
-		return named(full, s.vanished(err))
+		return named(full, s.skip(in, err))
 	}
 	defer dir.Close()
 	st, err := fstat(dir)
 	if err != nil {
 		return named(full, err)
 	}
-	m, err := s.meta(at(dir, "."), st, dir)
-	if err != nil {
-		return named(full, s.vanished(err))
+	isNew := n == nil
+	if !isNew && n.id != inodeOf(st) {
+		return named(full, s.skip(in, ErrChanged))
 	}
-	names, err := dir.Readdirnames(-1)
-	if err != nil {
-		return named(full, s.vanished(err))
+	var o *object
+	if isNew {
+		o = s.objectFor(st, "")
 	}
-	slices.Sort(names)
-	if err := s.enc.Encode(entry{Kind: kindEnter, Name: name, Flags: m.Flags}); err != nil {
+	st, m, err := s.look(dir, at(dir, "."))
+	var names []string
+	listed := isNew || n.stale || !s.seesAll()
+	if err == nil && listed {
+		names, err = dir.Readdirnames(-1)
+	}
+	if err != nil {
+		s.abandon(o)
+		return named(full, s.skip(in, err))
+	}
+	if isNew {
+		n = s.name(o, in, name)
+	}
+	s.opening = append(s.opening, entry{Kind: kindEnter, Name: name, Flags: m.Flags, Fresh: isNew && s.have == nil, Partial: s.have == nil})
+	if err := s.children(dir, n, names, listed, full); err != nil {
 		return err
 	}
-	for _, name := range names {
-		st, err := lstat(dir, name)
-		switch full := path.Join(full, name); {
-		case err != nil:
-			err = named(full, s.vanished(err))
-		case isType(st.Mode, unix.S_IFDIR):
-			err = s.directory(dir, name, full, depth+1)
-		default:
-			err = named(full, s.other(dir, name, full, st))
-		}
-		if err := errors.Join(err, s.progress(0)); err != nil {
+	if err := s.skip(n, s.unchanged(dir, st)); err != nil {
+		return named(full, err)
+	}
+	differs, leave := s.record(n.object, st, m), entry{Kind: kindLeave, Meta: m}
+	if in != nil {
+		return s.close(leave, isNew || differs)
+	}
+	changed := s.changed || differs
+	leave.Locks = s.locks(s.source.locked)
+	err = s.emit(leave)
+	s.changed = changed
+	return err
+}
+
+// objectFor returns the object of a file, which may be a new one.
+func (s *sender) objectFor(st *unix.Stat_t, what string) *object {
+	if o := s.find(st, what); o != nil {
+		return o
+	}
+	return s.create(st, what)
+}
+
+// abandon forgets an object that hasn't got a name. It may be nil.
+func (s *sender) abandon(o *object) {
+	if o != nil && len(o.names) == 0 {
+		s.discard(o)
+	}
+}
+
+// look returns the state of an open file.
+func (s *sender) look(f *os.File, path string) (*unix.Stat_t, *meta, error) {
+	st, err := fstat(f)
+	if err != nil {
+		return nil, nil, err
+	}
+	m, err := s.meta(path, st, f)
+	return st, m, err
+}
+
+// children sends the changes of the names in a directory. Unless it was listed, it has the same names as before.
+func (s *sender) children(dir *os.File, in *node, names []string, listed bool, full string) error {
+	depth := 0
+	for n := in; n.parent != nil; n = n.parent {
+		depth++
+	}
+	if depth > MaxDepth {
+		return fmt.Errorf("directories are nested more than %d deep", MaxDepth)
+	}
+	if listed {
+		names = slices.AppendSeq(names, maps.Keys(in.children))
+	} else {
+		names = slices.Collect(maps.Keys(in.due))
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if err := errors.Join(s.child(dir, in, name, path.Join(full, name), listed), s.progress(0)); err != nil {
 			return err
 		}
 	}
-	if err := s.unchanged(dir, st); err != nil {
-		return named(full, err)
-	}
-	return s.enc.Encode(entry{Kind: kindLeave, Meta: m})
+	return nil
 }
 
-// unchanged returns ErrChanged in the last round if a file isn't as it was.
+func (s *sender) child(dir *os.File, in *node, name, full string, listed bool) error {
+	n := in.children[name]
+	st, err := lstat(dir, name)
+	var what string
+	if err == nil {
+		what, err = whatOf(dir, name, st)
+	}
+	gone := n != nil && errors.Is(err, unix.ENOENT)
+	if err != nil && !gone {
+		return named(full, s.skip(in, err))
+	}
+	if n != nil && (gone || s.find(st, what) != n.object) {
+		if !listed { // it may have a new name there
+			return named(full, s.skip(in, ErrChanged))
+		}
+		if err := s.emit(entry{Kind: kindRemove, Name: name, Index: s.remove(n)}); err != nil || gone {
+			return err
+		}
+		n = nil
+	}
+	if !isType(st.Mode, unix.S_IFDIR) {
+		return named(full, s.skip(in, s.other(dir, in, n, found{name, full, what, st})))
+	}
+	if n != nil && s.seesAll() && !in.due[name] {
+		return nil
+	}
+	return s.directory(dir, in, n, name, full)
+}
+
+// found is a name as a round has found it.
+type found struct {
+	name, full string
+	what       string // see object
+	st         *unix.Stat_t
+}
+
+func whatOf(dir *os.File, name string, st *unix.Stat_t) (string, error) {
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFLNK:
+		return os.Readlink(at(dir, name))
+	case unix.S_IFCHR, unix.S_IFBLK:
+		return fmt.Sprint(st.Rdev), nil
+	}
+	return "", nil
+}
+
+// unchanged returns ErrChanged if a file isn't as it was, though its writers don't run.
 func (s *sender) unchanged(f *os.File, was *unix.Stat_t) error {
-	if !s.last {
+	if s.writers == Running {
 		return nil
 	}
 	st, err := fstat(f)
@@ -194,206 +382,76 @@ func named(path string, err error) error {
 	return nil
 }
 
-// other sends what is no directory.
-func (s *sender) other(dir *os.File, name, full string, st *unix.Stat_t) error {
-	if first, ok := s.links[inodeOf(st)]; ok {
-		return s.enc.Encode(entry{Kind: kindLink, Name: name, Target: first})
-	}
-	sent := func() {
-		if st.Nlink > 1 {
-			s.links[inodeOf(st)] = full
-		}
-	}
-	if !isType(st.Mode, unix.S_IFREG) {
-		e, err := s.special(dir, name, st)
-		if err != nil {
-			return s.vanished(err)
-		}
-		sent()
-		return s.enc.Encode(e)
-	}
-	if s.have[full].Stamp == atRest(st) {
-		sent()
-		return errors.Join(s.enc.Encode(entry{Kind: kindSame, Name: name}), s.progress(diskSize(st)))
-	}
-	f, err := s.open(dir, name)
-	if err != nil {
-		return s.vanished(err)
-	}
-	defer f.Close()
-	if now, err := fstat(f); err != nil || inodeOf(now) != inodeOf(st) || !isType(now.Mode, unix.S_IFREG) {
-		return s.vanished(errors.Join(err, ErrChanged))
-	}
-	end := entry{Kind: kindEnd}
-	if st, end.Stamp, err = s.settle(dir, f, st); err != nil {
-		return err
-	}
-	if end.Meta, err = s.meta(at(dir, name), st, f); err != nil {
-		return s.vanished(err)
-	}
-	sent()
-	return s.file(f, st, name, unpack(s.have[full].Blocks), end)
-}
-
-func (s *sender) special(dir *os.File, name string, st *unix.Stat_t) (e entry, err error) {
-	e = entry{Kind: kindSpecial, Name: name}
-	if e.Meta, err = s.meta(at(dir, name), st, nil); err == nil && isType(st.Mode, unix.S_IFLNK) {
-		e.Target, err = os.Readlink(at(dir, name))
-	}
-	return e, err
-}
-
-// open opens a regular file. The first try asks the holder of a write lease to give that up, and open waits for it.
-func (s *sender) open(dir *os.File, name string) (*os.File, error) {
-	f, err := open(dir, name, unix.O_RDONLY)
-	if !errors.Is(err, unix.EWOULDBLOCK) {
-		return f, err
-	}
-	if s.mirror != nil && s.last { // the holder is frozen
-		s.mirror.metLease = true
-		return nil, ErrLeased
-	}
-	if f, err = s.openLeased(dir, name); err == nil && s.mirror != nil {
-		s.mirror.keepOpen(f)
-	}
-	return f, err
-}
-
-// openLeased waits in the kernel, where it counts as a reader. So the holder can't take its lease again at once.
-func (s *sender) openLeased(dir *os.File, name string) (*os.File, error) {
-	place, err := open(dir, name, unix.O_PATH)
-	if err != nil {
-		return nil, err
-	}
-	if st, err := fstat(place); err != nil || !isType(st.Mode, unix.S_IFREG) {
-		return nil, errors.Join(ErrChanged, err, place.Close())
-	}
-	type result struct {
-		f   *os.File
-		err error
-	}
-	opened, left := make(chan result), make(chan struct{})
-	defer close(left)
-	go func() { // ends with the lease
-		defer place.Close()
-		f, err := os.Open(descriptor(place))
-		select {
-		case opened <- result{f, err}:
-		case <-left:
-			_ = f.Close()
-		}
-	}()
-	for limit := time.Now().Add(leaseWait); ; {
-		select {
-		case r := <-opened:
-			return r.f, r.err
-		default:
-		}
-		if err := s.wait(limit, ErrLeased); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// wait sleeps for a moment, or returns late after the limit.
-func (s *sender) wait(limit time.Time, late error) error {
-	if time.Now().After(limit) {
-		return late
-	}
-	sleep.For(s.ctx, time.Millisecond)
-	return errors.Join(s.ctx.Err(), s.progress(0))
-}
-
-// settle looks for the writers of a file before it is read. In the last round it waits until no write is in flight.
-// It returns the file's state, and the stamp by which a later round may skip the file.
-func (s *sender) settle(dir, f *os.File, st *unix.Stat_t) (*unix.Stat_t, stamp, error) {
-	shows, known := s.stamps[uint64(st.Dev)]
-	if !known {
-		shows = showsAllWrites(f)
-		s.stamps[uint64(st.Dev)] = shows
-	}
-	if s.mirror != nil && s.mirror.metLease && !s.last && writersOf(f) != writersNone {
-		s.mirror.keepOpen(f) // its lease may be between two holds
-	}
-	switch {
-	case !shows:
-		return st, stamp{}, nil
-	case !s.last:
-		if time.Since(time.Unix(st.Ctim.Unix())) > SettleTime && writersOf(f) == writersNone {
-			return st, atRest(st), nil
-		}
-		return st, stamp{}, nil
-	case s.mirror != nil:
-		if writersOf(f) != writersNone {
-			awaitDirectWrites(dir, f)
-		}
-	default:
-		for limit := time.Now().Add(closeWait); writersOf(f) == writersSome; {
-			if err := s.wait(limit, errOpen); err != nil {
-				return nil, stamp{}, err
-			}
-		}
-	}
-	st, err := fstat(f) // the end of a write may have changed the size
-	return st, stamp{}, err
-}
-
-// file sends the blocks of a regular file that the receiver lacks, and then end.
-func (s *sender) file(f *os.File, st *unix.Stat_t, name string, have blocks, end entry) error {
-	head := entry{Kind: kindFile, Name: name, Size: st.Size, Sparse: isSparse(st), Flags: end.Meta.Flags}
-	if err := s.enc.Encode(head); err != nil {
-		return err
-	}
-	now := make(blocks, len(have))
-	// A new file is sent in its order. Of a known one few blocks are sent, and the writers may be waiting.
-	readers := int64(max(1, min(len(have)/minShare, maxReaders, runtime.GOMAXPROCS(0))))
-	errs := make([]error, readers)
-	var wg sync.WaitGroup
-	for i := range readers {
-		if s.buffers[i] == nil {
-			s.buffers[i] = make([]byte, blockSize)
-		}
-		read := func() {
-			count := blockCount(st.Size)
-			errs[i] = scan(s.ctx, f, st, count*i/readers, count*(i+1)/readers, s.buffers[i], func(index int64, data []byte) error {
-				return s.block(index, data, have, now)
-			})
-		}
-		if i < readers-1 {
-			wg.Go(read)
-		} else {
-			read()
-		}
-	}
-	wg.Wait()
-	if err := cmp.Or(cmp.Or(errs...), s.unchanged(f, st)); err != nil {
-		return err
-	}
-	for _, index := range slices.Sorted(maps.Keys(have)) {
-		if _, ok := now[index]; !ok && index >= 0 && index < blockCount(st.Size) {
-			if err := s.enc.Encode(entry{Kind: kindHole, Index: index}); err != nil {
-				return err
-			}
-		}
-	}
-	end.Sum = s.hash(now.pack())
-	return s.enc.Encode(end)
-}
-
-// block adds a block's hash to now, and sends the block if the receiver has another.
-func (s *sender) block(index int64, data []byte, have, now blocks) error {
-	sum := s.hash(data)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now[index] = sum; sum != have[index] {
-		if err := s.enc.Encode(entry{Kind: kindBlock, Index: index, Size: int64(len(data))}); err != nil {
+// other sends the changes of what is no directory. n is nil for a new name.
+func (s *sender) other(dir *os.File, in, n *node, f found) error {
+	if o := s.find(f.st, f.what); n == nil && o != nil {
+		if err := s.link(o, f.name); err != nil {
 			return err
 		}
-		if _, err := s.w.Write(data); err != nil {
-			return err
+		if n = s.name(o, in, f.name); o.made == s.round {
+			return nil
 		}
+		_, n.stale = s.hot[o]
 	}
-	return s.progress(int64(len(data)))
+	if n != nil && s.isAsItWas(n, f.st) {
+		return nil
+	}
+	if !isType(f.st.Mode, unix.S_IFREG) {
+		return s.special(dir, in, n, f)
+	}
+	if s.source.Scratch == "" && s.have[f.full].Stamp == atRest(f.st) {
+		s.name(s.create(f.st, ""), in, f.name)
+		return errors.Join(s.emit(entry{Kind: kindSame, Name: f.name}), s.progress(diskSize(f.st)))
+	}
+	return s.file(dir, in, n, f)
 }
 
-func blockCount(size int64) int64 { return size/blockSize + min(size%blockSize, 1) }
+// isAsItWas reports whether the copy of a file is sure to be right.
+func (s *sender) isAsItWas(n *node, st *unix.Stat_t) bool {
+	if n.stale || n.stamp != stampOf(st) {
+		return false
+	}
+	if s.tracks(n.object) {
+		return n.settled || s.watcher.SeesInodes()
+	}
+	return n.settled && (n.closed || n.kind != unix.S_IFREG)
+}
+
+// link gives an object a further name. One of an earlier round is put aside first: its old names may go to other files
+// in this round, and a receiver may have to repeat the round.
+func (s *sender) link(o *object, name string) error {
+	e := entry{Kind: kindLink, Name: name}
+	e.Target, e.Aside = o.names[0].path()
+	if o.made != s.round {
+		e.Index = s.number()
+	}
+	return s.emit(e)
+}
+
+// special sends a symbolic link, a device, a pipe or a socket.
+func (s *sender) special(dir *os.File, in, n *node, f found) error {
+	o := s.objectFor(f.st, f.what)
+	defer s.abandon(o)
+	st, err := lstat(dir, f.name)
+	if err != nil {
+		return err
+	}
+	if s.find(st, f.what) != o {
+		return ErrChanged
+	}
+	e := entry{Kind: kindSpecial, Name: f.name, Partial: n != nil}
+	e.Meta, err = s.meta(at(dir, f.name), st, nil)
+	if err != nil {
+		return err
+	}
+	if o.kind == unix.S_IFLNK {
+		e.Target = f.what
+	}
+	if n == nil {
+		s.name(o, in, f.name)
+	}
+	if !s.record(o, st, e.Meta) {
+		return nil
+	}
+	return s.emit(e)
+}

@@ -43,7 +43,7 @@ func oneRound(from string, r *Receiver, last bool, cut int64) (int64, error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		err := Send(context.Background(), from, listR, changesW, last)
+		_, err := (&Source{Dir: from}).Send(context.Background(), listR, changesW, map[bool]Writers{true: Ended}[last])
 		changesW.CloseWithError(err)
 		listR.CloseWithError(err)
 	}()
@@ -192,6 +192,66 @@ func TestSendsOnlyChanges(t *testing.T) {
 	want(&Receiver{Dir: r.Dir}, true, 1)
 }
 
+// change changes a tree at random.
+func change(t *rapid.T, from string) {
+	name := rapid.Custom(func(t *rapid.T) string {
+		return filepath.Join(from, rapid.SampledFrom([]string{"a", "b", "c", "a/a", "a/b", "b/a"}).Draw(t, "name"))
+	})
+	size := rapid.SampledFrom([]int{0, 1, pageSize, blockSize - 1, blockSize, blockSize + 1, 3*blockSize + 5})
+	// Most changes may fail, because of what has the name at that moment.
+	changes := map[string]func(t *rapid.T) error{
+		"write": func(t *rapid.T) error {
+			return writeAt(name.Draw(t, "file"), noise(rapid.Uint64Range(0, 2).Draw(t, "seed"), size.Draw(t, "size")), int64(size.Draw(t, "at")))
+		},
+		"zeros":    func(t *rapid.T) error { return writeAt(name.Draw(t, "file"), make([]byte, size.Draw(t, "size")), 0) },
+		"truncate": func(t *rapid.T) error { return os.Truncate(name.Draw(t, "file"), int64(size.Draw(t, "size"))) },
+		"hole": func(t *rapid.T) error {
+			return fallocate(name.Draw(t, "file"), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE)
+		},
+		"shift":   func(t *rapid.T) error { return fallocate(name.Draw(t, "file"), unix.FALLOC_FL_COLLAPSE_RANGE) },
+		"store":   func(t *rapid.T) error { return store(name.Draw(t, "file"), size.Draw(t, "at")) },
+		"mkdir":   func(t *rapid.T) error { return os.Mkdir(name.Draw(t, "dir"), 0o711) },
+		"remove":  func(t *rapid.T) error { return os.RemoveAll(name.Draw(t, "name")) },
+		"rename":  func(t *rapid.T) error { return os.Rename(name.Draw(t, "old"), name.Draw(t, "new")) },
+		"link":    func(t *rapid.T) error { return os.Link(name.Draw(t, "old"), name.Draw(t, "new")) },
+		"symlink": func(t *rapid.T) error { return os.Symlink("c", name.Draw(t, "new")) },
+		"owner":   func(t *rapid.T) error { return os.Lchown(name.Draw(t, "name"), rapid.IntRange(0, 2).Draw(t, "uid"), 0) },
+		"set":     func(t *rapid.T) error { return unix.Lsetxattr(name.Draw(t, "name"), "user.a", []byte("1"), 0) },
+		"unset":   func(t *rapid.T) error { return unix.Lremovexattr(name.Draw(t, "name"), "user.a") },
+	}
+	kinds := append(slices.Sorted(maps.Keys(changes)), "write", "write", "mkdir", "rename")
+	for _, kind := range rapid.SliceOfN(rapid.SampledFrom(kinds), 3, 12).Draw(t, "changes") {
+		_ = changes[kind](t)
+	}
+}
+
+func fallocate(path string, mode uint32) error {
+	fd, err := unix.Open(path, unix.O_RDWR|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Fallocate(fd, mode, pageSize, blockSize), unix.Close(fd))
+}
+
+// store changes a byte through a memory map, and leaves the file's times as they were.
+func store(path string, at int) error {
+	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	st, err := fstat(f)
+	if err != nil || int64(at) >= st.Size {
+		return err
+	}
+	mapped, err := unix.Mmap(int(f.Fd()), 0, at+1, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err != nil {
+		return err
+	}
+	mapped[at]++
+	return errors.Join(unix.Munmap(mapped), unix.UtimesNano(path, []unix.Timespec{st.Atim, st.Mtim}))
+}
+
 // TestAnyChanges changes a tree at random between rounds, which may break off or get a new receiver.
 func TestAnyChanges(t *testing.T) {
 	needRoot(t)
@@ -202,31 +262,8 @@ func TestAnyChanges(t *testing.T) {
 		defer os.RemoveAll(top)
 		from, r := filepath.Join(top, "from"), &Receiver{Dir: filepath.Join(top, "to")}
 		must(t, os.Mkdir(from, 0o755), os.Mkdir(r.Dir, 0o755))
-		name := rapid.Custom(func(t *rapid.T) string {
-			return filepath.Join(from, rapid.SampledFrom([]string{"a", "b", "c", "a/a", "a/b", "b/a"}).Draw(t, "name"))
-		})
-		size := rapid.SampledFrom([]int{0, 1, pageSize, blockSize - 1, blockSize, blockSize + 1, 3*blockSize + 5})
-		// Most changes may fail, because of what has the name at that moment.
-		changes := map[string]func(t *rapid.T) error{
-			"write": func(t *rapid.T) error {
-				return writeAt(name.Draw(t, "file"), noise(rapid.Uint64Range(0, 2).Draw(t, "seed"), size.Draw(t, "size")), int64(size.Draw(t, "at")))
-			},
-			"zeros":    func(t *rapid.T) error { return writeAt(name.Draw(t, "file"), make([]byte, size.Draw(t, "size")), 0) },
-			"truncate": func(t *rapid.T) error { return os.Truncate(name.Draw(t, "file"), int64(size.Draw(t, "size"))) },
-			"mkdir":    func(t *rapid.T) error { return os.Mkdir(name.Draw(t, "dir"), 0o711) },
-			"remove":   func(t *rapid.T) error { return os.RemoveAll(name.Draw(t, "name")) },
-			"rename":   func(t *rapid.T) error { return os.Rename(name.Draw(t, "old"), name.Draw(t, "new")) },
-			"link":     func(t *rapid.T) error { return os.Link(name.Draw(t, "old"), name.Draw(t, "new")) },
-			"symlink":  func(t *rapid.T) error { return os.Symlink("c", name.Draw(t, "new")) },
-			"owner":    func(t *rapid.T) error { return os.Lchown(name.Draw(t, "name"), rapid.IntRange(0, 2).Draw(t, "uid"), 0) },
-			"set":      func(t *rapid.T) error { return unix.Lsetxattr(name.Draw(t, "name"), "user.a", []byte("1"), 0) },
-			"unset":    func(t *rapid.T) error { return unix.Lremovexattr(name.Draw(t, "name"), "user.a") },
-		}
-		kinds := append(slices.Sorted(maps.Keys(changes)), "write", "write", "mkdir")
 		for range 3 {
-			for _, kind := range rapid.SliceOfN(rapid.SampledFrom(kinds), 3, 12).Draw(t, "changes") {
-				_ = changes[kind](t)
-			}
+			change(t, from)
 			cut := rapid.SampledFrom([]int64{0, 0, 600, 900, blockSize + 900}).Draw(t, "cut")
 			_, err := oneRound(from, r, false, cut)
 			if disk := (*DiskError)(nil); errors.As(err, &disk) || err != nil && cut == 0 {
@@ -298,6 +335,7 @@ func receive(t *testing.T, said []byte) error {
 	outside := func() []string { return describe(t, filepath.Join(top, "outside")) }
 	before := outside()
 	_, err := r.Round(t.Context(), bytes.NewReader(said), io.Discard)
+	must(t, r.Settle())
 	if names, _ := os.ReadDir(top); len(names) != 2 || !slices.Equal(before, outside()) {
 		t.Fatalf("the receiver has changed something outside of its directory: %v", names)
 	}

@@ -80,7 +80,7 @@ func TestDirectWriteInFlight(t *testing.T) {
 				settle(t, table)
 				for _, last := range []bool{false, true} {
 					if frozen {
-						_, err = mirror.Round(t.Context(), last)
+						_, err = mirror.Round(t.Context(), map[bool]Writers{true: Frozen}[last])
 					} else {
 						_, err = oneRound(from, r, last, 0)
 					}
@@ -164,8 +164,10 @@ func TestLeaseOfAFrozenProgram(t *testing.T) {
 		want   error
 	}{{true, ErrLeased}, {false, nil}, {true, nil}} {
 		frozen.Store(step.frozen)
-		if _, err := mirror.Round(t.Context(), step.frozen); !errors.Is(err, step.want) {
-			t.Fatalf("frozen %t: %v, want %v", step.frozen, err, step.want)
+		sent, err := mirror.Round(t.Context(), map[bool]Writers{true: Frozen}[step.frozen])
+		must(t, err)
+		if !errors.Is(sent.Disturbed, step.want) {
+			t.Fatalf("frozen %t: %v, want %v", step.frozen, sent.Disturbed, step.want)
 		}
 	}
 }

@@ -86,6 +86,12 @@ func (s *Scope) check(request any) (err error) {
 	case *shoalv1.MoveVolumeRequest:
 		r.Id = s.ownID(r.Id)
 		return s.changeVolume(r.Name)
+	case *shoalv1.RunBackupRequest:
+		return s.backups(r.GetVolume(), nil)
+	case *shoalv1.ListBackupsRequest:
+		return s.backups(r.GetVolume(), r.GetFrom())
+	case *shoalv1.RestoreBackupRequest:
+		return s.restoreBackup(r)
 	case *shoalv1.FindImageRequest:
 		name, _, _ := strings.Cut(r.Image, "@")
 		return access.MayUseImage(s.Images(), name)

@@ -100,22 +100,24 @@ var beyond = map[string]string{
 	`task {configs {name: "shop_admin_key"}}`:                              "config=shop_admin_key",
 	`task {log {address: "unix:///run/x"}}`:                                "log-address=unix:///run/x",
 	`task {resources {oom_score_adj: -1000}}`:                              "oom-score",
-	`task {network_of: "x"}`:                                               "",
-	container(`image: "postgres" pull: "always"`):                          "image=postgres*",
-	container(`privileged: true`):                                          "privileged",
-	container(`cap_add: "all"`):                                            "cap=ALL",
-	container(`security_opt: "seccomp=unconfined"`):                        "security-opt=seccomp=unconfined",
-	container(`devices: "/dev/sda:/dev/x"`):                                "device=/dev/sda",
-	container(`host_namespaces: "pid"`):                                    "namespace=pid",
-	mount(`type: "bind" source: "/srv/"`):                                  "bind=/srv",
-	mount(`type: "bind" source: "/srv/link/.." read_only: true`):           "",
-	mount(`type: "tmpfs" options: "rbind"`):                                "privileged",
-	mount(`type: "volume" source: "blog_data"`):                            "volume=blog_data",
-	mount(`type: "volume" source: "shop_ofblog"`):                          "volume=shop_ofblog",
-	mount(`type: "volume" source: "shop_{{print \"admin_x\"}}"`):           "",
-	mount(`type: "volume" driver: "nfs"`):                                  "volume-driver=nfs",
-	mount(`type: "volume" driver_opts {key: "device" value: "/"}`):         "volume-options",
-	mount(`type: "volume" labels {key: "net.shoal.stack" value: "blog"}`):  "",
+	`volumes {name: "blog_data" standby_ms: 10000 auto_failover: true}`:    "",
+	`volumes {name: "shop_data" backup {repository: "/etc" secret: "shop_key" schedule: "@daily" keep: "1"}}`: "",
+	`task {network_of: "x"}`:                                              "",
+	container(`image: "postgres" pull: "always"`):                         "image=postgres*",
+	container(`privileged: true`):                                         "privileged",
+	container(`cap_add: "all"`):                                           "cap=ALL",
+	container(`security_opt: "seccomp=unconfined"`):                       "security-opt=seccomp=unconfined",
+	container(`devices: "/dev/sda:/dev/x"`):                               "device=/dev/sda",
+	container(`host_namespaces: "pid"`):                                   "namespace=pid",
+	mount(`type: "bind" source: "/srv/"`):                                 "bind=/srv",
+	mount(`type: "bind" source: "/srv/link/.." read_only: true`):          "",
+	mount(`type: "tmpfs" options: "rbind"`):                               "privileged",
+	mount(`type: "volume" source: "blog_data"`):                           "volume=blog_data",
+	mount(`type: "volume" source: "shop_ofblog"`):                         "volume=shop_ofblog",
+	mount(`type: "volume" source: "shop_{{print \"admin_x\"}}"`):          "",
+	mount(`type: "volume" driver: "nfs"`):                                 "volume-driver=nfs",
+	mount(`type: "volume" driver_opts {key: "device" value: "/"}`):        "volume-options",
+	mount(`type: "volume" labels {key: "net.shoal.stack" value: "blog"}`): "",
 }
 
 func refused(err error) bool { return connect.CodeOf(err) == connect.CodePermissionDenied }
@@ -220,6 +222,11 @@ func TestCalls(t *testing.T) {
 		merged(t, &shoalv1.CreateServiceRequest{}, `spec {name: "shop_x" networks {network: "shop_net"} task {command: "id"}}`),
 		merged(t, &shoalv1.CreateServiceRequest{}, `spec {name: "shop_x" task {container {image: "on-default"}}}`),
 		&shoalv1.CreateTaskRequest{},
+		&shoalv1.RunBackupRequest{},
+		&shoalv1.ListBackupsRequest{Volume: "blog_data"},
+		&shoalv1.ListBackupsRequest{Volume: "shop_data", From: &shoalv1.Backup{Repository: "/etc"}},
+		&shoalv1.RestoreBackupRequest{Volume: "shop_data", To: "blog_data"},
+		&shoalv1.RestoreBackupRequest{Volume: "blog_data", To: "shop_data"},
 	} {
 		if err := scope(t).Check(request); !refused(err) {
 			t.Errorf("%v isn't refused: %v", request, err)
@@ -237,7 +244,7 @@ func TestEveryCallOfDeployIsChecked(t *testing.T) {
 	s := scope(t)
 	// Without these fields, the requests are for admins.
 	fields := map[protoreflect.Name]string{"CreateBlob": `blob {kind: "secret"}`, "RecordEvent": `event {type: "container"}`,
-		"CreateService": "spec {" + harmless + "}"}
+		"CreateService": "spec {" + harmless + "}", "RunBackup": `volume: "shop_a"`, "ListBackups": `volume: "shop_a"`, "RestoreBackup": `volume: "shop_a"`}
 	for service, check := range map[protoreflect.Name]func(any) error{"Control": s.Check, "Node": s.CheckOnNode} {
 		methods := shoalv1.File_shoal_v1_shoal_proto.Services().ByName(service).Methods()
 		for i := range methods.Len() {

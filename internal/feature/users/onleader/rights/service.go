@@ -76,6 +76,9 @@ func (s *Scope) specErrors(sp *shoalv1.ServiceSpec, old spec.Service) []error {
 	for _, p := range sp.Ports {
 		errs = append(errs, s.port(p))
 	}
+	for _, v := range sp.GetVolumes() {
+		errs = append(errs, s.volumeSettings(v, cmp.Or(sp.GetName(), old.Spec.Name), old.Spec))
+	}
 	if sp.Egress != "" {
 		errs = append(errs, s.needs(spec.GrantAddress, sp.Egress, "use the floating address %s", sp.Egress))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/moment"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/testkit/needtest"
 	"github.com/shoalnet/shoal/spec"
@@ -25,7 +26,7 @@ type node struct {
 	Export
 	t      *testing.T
 	dir    string // of the volume
-	tasks  []Task
+	tasks  []moment.Task
 	frozen [][]string // the IDs of each Freeze
 	// onFreeze returns whether the tasks stay frozen.
 	onFreeze func() bool
@@ -49,9 +50,10 @@ func newNodeIn(t *testing.T, dir string) *node {
 	n.dir = v.Path
 	n.write("first")
 	say := func(text string) error { n.said = append(n.said, text); return nil }
-	n.Export = Export{
-		Store: store, Volume: "pg", Note: say, Warn: say, Log: slog.New(slog.DiscardHandler),
-		Tasks: func(context.Context) []Task { return slices.Clone(n.tasks) },
+	n.Export = Export{Volume: "pg", Note: say, Warn: say, Log: slog.New(slog.DiscardHandler)}
+	n.Node = moment.Node{
+		Store: store,
+		Tasks: func(context.Context) []moment.Task { return slices.Clone(n.tasks) },
 		Freeze: func(_ context.Context, ids []string) (func() (time.Duration, bool), error) {
 			n.frozen = append(n.frozen, ids)
 			held := n.onFreeze()
@@ -71,7 +73,7 @@ func (n *node) write(text string) {
 }
 
 func (n *node) start(id string, m spec.Mount) {
-	t := Task{Running: true, PID: 1}
+	t := moment.Task{Running: true, PID: 1}
 	t.ID, t.Name, t.Spec.Mounts = id, id, []spec.Mount{m}
 	n.tasks = append(n.tasks, t)
 }
@@ -116,13 +118,13 @@ func TestDisturbedPauseIsRepeated(t *testing.T) {
 		"a new writer": func(n *node) bool { n.start(strings.Repeat("x", len(n.tasks)), writable); return true },
 		"a restart":    func(n *node) bool { n.tasks[0].PID++; return true },
 	} {
-		for _, times := range []int{1, maxPauses} {
+		for _, times := range []int{1, moment.MaxPauses} {
 			n := newNode(t)
 			n.start("db", writable)
 			n.onFreeze = func() bool { return len(n.frozen) > times || disturb(n) }
 			var archive bytes.Buffer
 			err := n.Run(t.Context(), &archive)
-			if failed := errors.Is(err, errDisturbed); failed != (times == maxPauses) || failed != (archive.Len() == 0) || len(n.frozen) < 2 {
+			if failed := errors.Is(err, moment.ErrDisturbed); failed != (times == moment.MaxPauses) || failed != (archive.Len() == 0) || len(n.frozen) < 2 {
 				t.Errorf("%s, %d times: %d pauses, %d bytes: %v", name, times, len(n.frozen), archive.Len(), err)
 			}
 		}

@@ -10,14 +10,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/moment"
 	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
 )
 
 // direct writes the archive from the volume itself, and then looks whether that has changed. uses is the store's count
 // from before the list of writers.
-func (e *Export) direct(ctx context.Context, v volume.Volume, writers []Task, uses int, out io.Writer) error {
-	if writers := running(writers); len(writers) > 0 {
+func (e *Export) direct(ctx context.Context, v volume.Volume, writers []moment.Task, uses int, out io.Writer) error {
+	if writers := moment.Running(writers); len(writers) > 0 {
 		var names []string
 		for _, t := range writers {
 			names = append(names, t.Name)
@@ -39,7 +40,7 @@ func (e *Export) direct(ctx context.Context, v volume.Volume, writers []Task, us
 	after, err := treesync.Fingerprint(ctx, v.Path)
 	switch {
 	case err != nil || after == before:
-	case !e.NoPause && (e.Store.Uses(v.Name) != uses || slices.ContainsFunc(e.writers(ctx, v), Task.active)):
+	case !e.NoPause && (e.Store.Uses(v.Name) != uses || slices.ContainsFunc(e.Writers(ctx, v), moment.Task.Active)):
 		err = errors.New("a task has begun to write to it during the export: export it again")
 	case !e.NoPause:
 		err = errors.New("a program that is no task of this node has changed it during the export: stop that program, or " + noPause)

@@ -21,6 +21,8 @@ import (
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/moment"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/standby"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
@@ -53,7 +55,10 @@ type Config struct {
 	Filled func(ctx context.Context, path string) (filled, known bool)
 	// Checkpoint saves what the node knows of its tasks, so that the next agent doesn't start those that have ended.
 	Checkpoint func()
-	Log        *slog.Logger
+	// Tasks and Freeze are as in moment.Node.
+	Tasks  func(context.Context) []moment.Task
+	Freeze func(ctx context.Context, ids []string) (thaw func() (pause time.Duration, held bool), err error)
+	Log    *slog.Logger
 }
 
 // Mover is safe for concurrent use. All methods of a nil Mover do nothing.
@@ -62,19 +67,23 @@ type Mover struct {
 	wake chan struct{} // size 1
 	jobs sync.WaitGroup
 
+	standbys    *standby.Node
+	standbyNews atomic.Bool // the managers should get their reports
+
 	imported sync.Map     // names of volumes, until the managers have heard of their import
 	erasing  atomic.Int32 // counts the discarded volumes whose files are being deleted
 	asks     []string     // the directories that the managers ask for; only Run uses it
 
 	fenceMu sync.Mutex // orders fencing with the removal of old marks; taken before mu
 
-	mu      sync.Mutex
-	changed uint64                // the managers' last change to this node's volumes or moves; 0: they keep no track
-	asked   int                   // counts the calls of Tell
-	told    int                   // how many of these the managers have had a list after
-	moves   []*shoalv1.VolumeMove // that this node has a part in
-	news    chan struct{}         // closed after each answer of the managers
-	working map[part]*job
+	mu       sync.Mutex
+	changed  uint64                // the managers' last change to this node's volumes or moves; 0: they keep no track
+	asked    int                   // counts the calls of Tell
+	told     int                   // how many of these the managers have had a list after
+	moves    []*shoalv1.VolumeMove // that this node has a part in
+	news     chan struct{}         // closed after each answer of the managers
+	working  map[part]*job
+	sessions map[[2]string]*session // by move and volume
 }
 
 // job is this node's work for one move.
@@ -89,7 +98,12 @@ func New(cfg Config) *Mover {
 	if cfg.Store == nil {
 		return nil
 	}
-	return &Mover{cfg: cfg, wake: make(chan struct{}, 1), news: make(chan struct{}), working: map[part]*job{}}
+	m := &Mover{cfg: cfg, wake: make(chan struct{}, 1), news: make(chan struct{}), working: map[part]*job{}, sessions: map[[2]string]*session{}}
+	m.standbys = standby.New(standby.Config{
+		Node: moment.Node{Store: cfg.Store, Tasks: cfg.Tasks, Freeze: cfg.Freeze}, Self: cfg.Node, Dial: cfg.Dial, Pull: cfg.Pull, Log: cfg.Log,
+		Changed: func() { m.standbyNews.Store(true); m.kick() },
+	})
+	return m
 }
 
 // Changed takes the index of the managers' last change to this node's volumes or moves.
@@ -157,7 +171,9 @@ func (m *Mover) Run(ctx context.Context) {
 	if m == nil {
 		return
 	}
+	defer m.standbys.Close()
 	defer m.jobs.Wait()
+	defer m.endSessions(true)
 	var index, listedAt uint64 // of the last answer, and of the answer before the last list
 	var sent []*shoalv1.VolumeCopy
 	var last *shoalv1.SyncVolumesRequest
@@ -169,7 +185,10 @@ func (m *Mover) Run(ctx context.Context) {
 		changed, asked, busy := m.changed, m.asked, len(m.moves)+len(m.working) > 0
 		steps, result := m.steps()
 		m.mu.Unlock()
-		req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Index: index, Steps: steps}
+		if m.standbyNews.Swap(false) {
+			busy, result = true, true
+		}
+		req := &shoalv1.SyncVolumesRequest{Node: m.cfg.Node, Index: index, Steps: steps, Standbys: m.standbys.Reports()}
 		list, marked, err := m.list()
 		list = m.withDirectories(ctx, list)
 		if err != nil {
@@ -288,6 +307,7 @@ func (m *Mover) follow(ctx context.Context, resp *shoalv1.SyncVolumesResponse, m
 		want[part{move: i.GetMove(), image: true}] = &shoalv1.VolumeMove{Id: i.GetMove()}
 	}
 	m.unmark(marked)
+	m.endSessions(false)
 	for p, j := range m.working { // only this goroutine changes the map
 		if want[p] == nil {
 			j.cancel()
@@ -297,6 +317,7 @@ func (m *Mover) follow(ctx context.Context, resp *shoalv1.SyncVolumesResponse, m
 			m.mu.Unlock()
 		}
 	}
+	m.standbys.Follow(ctx, resp)
 	for p, v := range want {
 		if m.working[p] != nil {
 			continue

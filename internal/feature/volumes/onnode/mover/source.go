@@ -24,6 +24,10 @@ const permitWait = 5 * time.Second
 
 var errTooMany = fmt.Errorf("this node has more than %d named volumes: remove some with 'shoal volume prune -a'", state.MaxNodeVolumes)
 
+func errNoVolumes() error {
+	return connect.NewError(connect.CodeFailedPrecondition, errors.New("this agent doesn't support volumes"))
+}
+
 // Stream is the source's end of a call of VolumeRead.
 type Stream interface {
 	Receive() (*shoalv1.VolumeReadRequest, error)
@@ -33,7 +37,7 @@ type Stream interface {
 // Serve sends one round of a volume's copy to the target of its move. It refuses every other caller.
 func (m *Mover) Serve(ctx context.Context, stream Stream) error {
 	if m == nil {
-		return connect.NewError(connect.CodeFailedPrecondition, errors.New("this agent doesn't support volumes"))
+		return errNoVolumes()
 	}
 	req, err := stream.Receive()
 	if err != nil {
@@ -55,7 +59,21 @@ func (m *Mover) Serve(ctx context.Context, stream Stream) error {
 	if v.Elsewhere() {
 		return sourceError(fmt.Errorf("volume %s has options, so its files are on another file system", v.Name))
 	}
-	if err := stream.Send(&shoalv1.VolumeReadResponse{Labels: v.Labels}); err != nil {
+	s := m.session(req.GetMove(), v.Name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended {
+		return notPermitted(req)
+	}
+	if s.token == "" || s.token != req.GetSession() {
+		s.source.Reset()
+	}
+	s.source.Dir, s.token = v.Path, ""
+	if req.GetCanFollow() {
+		s.source.Scratch = m.cfg.Store.Dir
+	}
+	first := &shoalv1.VolumeReadResponse{Labels: v.Labels, Session: spec.NewID(), Follows: s.source.Follows()}
+	if err := stream.Send(first); err != nil {
 		return err
 	}
 	in := &msgio.Reader{Data: req.Data, Next: func() ([]byte, error) {
@@ -63,7 +81,14 @@ func (m *Mover) Serve(ctx context.Context, stream Stream) error {
 		return next.GetData(), err
 	}}
 	out := writer(func(b []byte) error { return stream.Send(&shoalv1.VolumeReadResponse{Data: b}) })
-	return sourceError(treesync.Send(ctx, v.Path, in, out, req.Final))
+	writers := treesync.Running
+	if req.GetFinal() {
+		writers = treesync.Ended
+	}
+	if _, err = s.source.Send(ctx, in, out, writers); err == nil {
+		s.token = first.GetSession()
+	}
+	return sourceError(err)
 }
 
 // sourceError returns an error with a code that tells the target whether another try may help.
@@ -72,7 +97,7 @@ func sourceError(err error) error {
 	switch {
 	case err == nil || errors.As(err, &rpc):
 		return err
-	case errors.Is(err, context.Canceled), errors.Is(err, volume.ErrInUse):
+	case errors.Is(err, context.Canceled), errors.Is(err, volume.ErrInUse), errors.Is(err, treesync.ErrReplaced):
 		return connect.NewError(connect.CodeUnavailable, prose.Sendable(err))
 	}
 	return connect.NewError(connect.CodeFailedPrecondition, prose.Sendable(err))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,6 +13,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/base/msgio"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/standby"
 	"github.com/shoalnet/shoal/internal/feature/volumes/treesync"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
@@ -30,6 +32,8 @@ type copying struct {
 	*Mover
 	job *job
 	of  *shoalv1.VolumeMove
+	// older is set if a failover lacks the source's last changes.
+	older bool
 }
 
 // incoming is one volume of a move.
@@ -37,12 +41,13 @@ type incoming struct {
 	name        string
 	receiver    treesync.Receiver
 	labels      map[string]string
-	done, total int64 // bytes
+	session     string // of the last round, if it has ended well
+	done, total int64  // bytes
 }
 
 // fetch is the target's part of a move.
 func (m *Mover) fetch(ctx context.Context, j *job, v *shoalv1.VolumeMove, images []*shoalv1.SyncVolumesResponse_Image) {
-	c := &copying{m, j, v}
+	c := &copying{Mover: m, job: j, of: v}
 	err := c.pull(ctx, images)
 	if err == nil {
 		err = c.run(ctx)
@@ -52,6 +57,8 @@ func (m *Mover) fetch(ctx context.Context, j *job, v *shoalv1.VolumeMove, images
 	case err != nil:
 		m.cfg.Log.Warn("can't copy a volume from another node", "volumes", v.Volumes, "from", v.FromName, "error", err)
 		m.report(j, state.StepFailed, err)
+	case c.older:
+		m.report(j, state.StepOlder, nil)
 	default:
 		m.report(j, state.StepCopied, nil)
 	}
@@ -76,21 +83,27 @@ func (c *copying) run(ctx context.Context) error {
 	if c.of.Phase == spec.MoveCopying {
 		c.awaitErased(ctx, stalledAfter) // the copy may need that room
 	}
-	volumes, err := c.stage()
+	keeper := c.standbys.Keeper(c.of.GetStandby())
+	if keeper == nil && c.of.GetFailover() {
+		return fmt.Errorf("%s no longer has the standby", c.of.GetToName())
+	}
+	volumes, err := c.stage(keeper)
+	if err == nil && c.of.Phase == spec.MoveCopying {
+		err = c.precopy(ctx, keeper, volumes)
+	}
 	if err != nil {
 		return err
-	}
-	if c.of.Phase == spec.MoveCopying {
-		if err := treesync.CatchUp(func() (int64, error) { return c.round(ctx, volumes, false) }); err != nil {
-			return err
-		}
-		c.report(c.job, state.StepPrecopied, nil)
 	}
 	if err := c.await(ctx, func() bool { return c.move(c.of.Id).GetPhase() == spec.MoveFinishing }); err != nil {
 		return err
 	}
 	if _, err := c.round(ctx, volumes, true); err != nil {
 		return err
+	}
+	if keeper != nil {
+		if err := c.installStandby(ctx, keeper); err != nil {
+			return err
+		}
 	}
 	for _, v := range volumes {
 		users := func(ctx context.Context) ([]string, error) { return c.cfg.Users(ctx, v.name, false) }
@@ -101,10 +114,23 @@ func (c *copying) run(ctx context.Context) error {
 	return nil
 }
 
-// stage returns the volumes that are still to be copied. An earlier agent may have installed some.
-func (c *copying) stage() (volumes []*incoming, err error) {
+// precopy copies most of the data while the replicas run. keeper is nil without a standby.
+func (c *copying) precopy(ctx context.Context, keeper *standby.Keeper, volumes []*incoming) error {
+	err := treesync.CatchUp(func() (int64, error) { return c.round(ctx, volumes, false) })
+	if err == nil && keeper != nil {
+		err = c.standbyRound(ctx, keeper, false)
+	}
+	if err == nil {
+		c.report(c.job, state.StepPrecopied, nil)
+	}
+	return err
+}
+
+// stage returns the volumes that are still to be copied, and that no standby has. An earlier agent may have installed
+// some.
+func (c *copying) stage(keeper *standby.Keeper) (volumes []*incoming, err error) {
 	for _, name := range c.of.Volumes {
-		if c.cfg.Store.MoveOf(name) == c.of.Id {
+		if c.cfg.Store.MoveOf(name) == c.of.Id || keeper != nil && slices.Contains(keeper.Volumes(), name) {
 			continue
 		}
 		v := &incoming{name: name}
@@ -139,10 +165,8 @@ func (c *copying) round(ctx context.Context, volumes []*incoming, final bool) (w
 			if n > 0 {
 				limit = time.Now().Add(giveUpAfter)
 			}
-			var rpc *connect.Error
-			refused := errors.As(err, &rpc) && connect.IsWireError(rpc) && rpc.Code() == connect.CodeFailedPrecondition
-			if refused || time.Now().After(limit) || !sleep.For(ctx, retryEvery) {
-				if rpc != nil {
+			if isLasting(err) || time.Now().After(limit) || !sleep.For(ctx, retryEvery) {
+				if rpc, ok := errors.AsType[*connect.Error](err); ok {
 					err = rpc.Unwrap()
 				}
 				return 0, fmt.Errorf("can't read volume %s from %s: %w", v.name, c.of.FromName, err)
@@ -152,10 +176,20 @@ func (c *copying) round(ctx context.Context, volumes []*incoming, final bool) (w
 	return written, nil
 }
 
+// isLasting reports whether another try of a round won't help.
+func isLasting(err error) bool {
+	_, disk := errors.AsType[*treesync.DiskError](err)
+	return disk || connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeFailedPrecondition
+}
+
 // try makes one call to the source.
 func (c *copying) try(ctx context.Context, v *incoming, final bool) (written int64, err error) {
-	if err := v.receiver.Resume(ctx); err != nil {
-		return 0, err
+	session := v.session
+	v.session = ""
+	if session == "" {
+		if err := v.receiver.Resume(ctx); err != nil {
+			return 0, err
+		}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -177,7 +211,7 @@ func (c *copying) try(ctx context.Context, v *incoming, final bool) (written int
 		}
 		return err
 	}
-	if err := send(&shoalv1.VolumeReadRequest{Move: c.of.Id, Name: v.name, Final: final}); err != nil {
+	if err := send(&shoalv1.VolumeReadRequest{Move: c.of.Id, Name: v.name, Final: final, CanFollow: true, Session: session}); err != nil {
 		return 0, err
 	}
 	first, err := receive()
@@ -189,5 +223,13 @@ func (c *copying) try(ctx context.Context, v *incoming, final bool) (written int
 		next, err := receive()
 		return next.GetData(), err
 	}}
-	return v.receiver.Round(ctx, in, writer(func(b []byte) error { return send(&shoalv1.VolumeReadRequest{Data: b}) }))
+	if first.GetFollows() {
+		written, err = v.receiver.Follow(ctx, in, final)
+	} else {
+		written, err = v.receiver.Round(ctx, in, writer(func(b []byte) error { return send(&shoalv1.VolumeReadRequest{Data: b}) }))
+	}
+	if err == nil {
+		v.session = first.GetSession()
+	}
+	return written, err
 }

@@ -1,4 +1,4 @@
-package backup
+package moment
 
 import (
 	"context"
@@ -20,18 +20,20 @@ type Task struct {
 // starting reports whether the program may run already, though the runtime doesn't say so yet.
 func (t Task) starting() bool { return !t.Running && t.Status.State == spec.TaskStarting }
 
-// active reports whether the program runs, or is about to.
-func (t Task) active() bool {
+// Active reports whether the program runs, or is about to.
+func (t Task) Active() bool {
 	return t.Running || t.Live()
 }
 
-// writers returns the tasks that can write to a volume, sorted by name.
-func (e *Export) writers(ctx context.Context, v volume.Volume) []Task {
-	if e.Tasks == nil {
+// Writers returns the tasks that can write to some volumes, sorted by name.
+func (n Node) Writers(ctx context.Context, volumes ...volume.Volume) []Task {
+	if n.Tasks == nil {
 		return nil
 	}
-	tasks := slices.DeleteFunc(e.Tasks(ctx), func(t Task) bool {
-		return !slices.ContainsFunc(t.Spec.Mounts, func(m spec.Mount) bool { return !m.ReadOnly && e.reaches(m, t.ID, v) })
+	tasks := slices.DeleteFunc(n.Tasks(ctx), func(t Task) bool {
+		return !slices.ContainsFunc(t.Spec.Mounts, func(m spec.Mount) bool {
+			return !m.ReadOnly && slices.ContainsFunc(volumes, func(v volume.Volume) bool { return n.reaches(m, t.ID, v) })
+		})
 	})
 	slices.SortFunc(tasks, func(a, b Task) int { return strings.Compare(a.Name+" "+a.ID, b.Name+" "+b.ID) })
 	return tasks
@@ -39,14 +41,14 @@ func (e *Export) writers(ctx context.Context, v volume.Volume) []Task {
 
 // reaches reports whether a task's mount is the volume, or a directory in it. A mount of a directory above it doesn't
 // count: monitors and backup programs have the node's root.
-func (e *Export) reaches(m spec.Mount, task string, v volume.Volume) bool {
+func (n Node) reaches(m spec.Mount, task string, v volume.Volume) bool {
 	source := m.Source
 	switch m.Type {
 	case spec.MountVolume:
 		if m.VolumeName(task) == v.Name {
 			return true
 		}
-		other, err := e.Store.Get(m.VolumeName(task))
+		other, err := n.Store.Get(m.VolumeName(task))
 		if err != nil || !other.Binds() {
 			return false
 		}
@@ -59,7 +61,8 @@ func (e *Export) reaches(m spec.Mount, task string, v volume.Volume) bool {
 	return err == nil && filepath.IsLocal(below)
 }
 
-func running(tasks []Task) []Task {
+// Running returns the tasks whose programs run.
+func Running(tasks []Task) []Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t Task) bool { return !t.Running })
 }
 
