@@ -72,6 +72,7 @@ func main() {
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
+	standby := flag.String("standby", "", "measure PostgreSQL with a standby, at these scales of pgbench: 100,1000")
 	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
 	onlyIdle := flag.Bool("idle", false, "measure an idle cluster alone, beside a swarm")
 	onlyEvidence := flag.Bool("evidence", false, "measure what it costs that trace and doctor see real packets")
@@ -129,6 +130,8 @@ func main() {
 		err = b.routes()
 	case *onlyVolumes:
 		err = b.volumes()
+	case *standby != "":
+		err = withCounts(*standby, b.standbys)
 	case *scale != "":
 		err = withCounts(*scale, b.scale)
 	case *endpoints != "":
