@@ -15,7 +15,6 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/internal/api/client"
-	"github.com/shoalnet/shoal/internal/api/rpc"
 )
 
 // copyRow is a volume on one of the cluster's nodes, for JSON.
@@ -93,11 +92,7 @@ func volumeLs(c *cli.Env) *cobra.Command {
 
 // listNode prints the volumes of one node.
 func listNode(cmd *cobra.Command, c *cli.Env, node string, quiet bool) error {
-	id, err := c.NodeRef(cmd, node)
-	if err != nil {
-		return err
-	}
-	resp, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeListRequest{Sizes: !quiet})
+	_, resp, err := volumesOf(c, cmd, node, &shoalv1.VolumeListRequest{Sizes: !quiet})
 	if err != nil {
 		return err
 	}

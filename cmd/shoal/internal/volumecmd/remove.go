@@ -133,7 +133,7 @@ func volumePrune(c *cli.Env) *cobra.Command {
 					return cli.UsageError(cmd, fmt.Errorf("filter %q: use %s", f, output.PruneFilterForms))
 				}
 			}
-			id, resp, err := volumesOf(c, cmd, node, true)
+			id, resp, err := volumesOf(c, cmd, node, &shoalv1.VolumeListRequest{Needs: true})
 			if err != nil {
 				return err
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"golang.org/x/sync/errgroup"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
@@ -104,26 +105,26 @@ const (
 func sizesOf(ctx context.Context, c *cli.Env, copies []*shoalv1.VolumeCopy) map[[2]string]*int64 {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	sizes, asked, turns := map[[2]string]*int64{}, map[string]bool{}, make(chan struct{}, maxAsked)
+	sizes, asked := map[[2]string]*int64{}, map[string]bool{}
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(maxAsked)
 	nodes := c.Node()
 	for _, v := range copies {
 		if asked[v.GetNode()] || v.GetAway() != "" {
 			continue
 		}
 		asked[v.GetNode()] = true
-		turns <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-turns }()
+		group.Go(func() error {
 			resp, _ := nodes.VolumeList(rpc.OnNode(ctx, v.GetNode()), &shoalv1.VolumeListRequest{Sizes: true}) // or they stay unknown
 			mu.Lock()
 			defer mu.Unlock()
 			for _, own := range resp.GetVolumes() {
 				sizes[[2]string{v.GetNode(), own.GetName()}] = own.Size
 			}
+			return nil
 		})
 	}
-	wg.Wait()
+	_ = group.Wait()
 	return sizes
 }

@@ -96,12 +96,12 @@ func volumeCreate(c *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func volumesOf(c *cli.Env, cmd *cobra.Command, node string, needs bool) (string, *shoalv1.VolumeListResponse, error) {
+func volumesOf(c *cli.Env, cmd *cobra.Command, node string, req *shoalv1.VolumeListRequest) (string, *shoalv1.VolumeListResponse, error) {
 	id, err := c.NodeRef(cmd, node)
 	if err != nil {
 		return "", nil, err
 	}
-	resp, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), id), &shoalv1.VolumeListRequest{Needs: needs})
+	resp, err := c.Node().VolumeList(rpc.OnNode(cmd.Context(), id), req)
 	if err != nil {
 		return "", nil, err
 	}
@@ -112,7 +112,7 @@ func volumeInspect(c *cli.Env) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{Use: "inspect VOLUME [VOLUME...]", Short: "Display detailed information on volumes", Example: "  shoal volume inspect data", Args: cli.AtLeast(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, resp, err := volumesOf(c, cmd, node, false)
+			_, resp, err := volumesOf(c, cmd, node, &shoalv1.VolumeListRequest{})
 			if err != nil {
 				return err
 			}
