@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
@@ -79,15 +80,15 @@ func HasRoom(path string, bytes int64) error {
 }
 
 // ContentsOf is Source.Contents for a directory that no round has seen.
-func ContentsOf(ctx context.Context, path string) (c Contents, err error) {
-	root, err := os.Open(path)
+func ContentsOf(ctx context.Context, top string) (c Contents, err error) {
+	root, err := os.Open(top)
 	if err != nil {
 		return c, err
 	}
 	defer root.Close()
 	err = walk(ctx, root, func(dir *os.File, path []string, st *unix.Stat_t) error {
 		if isType(st.Mode, unix.S_IFREG) {
-			c.add(diskSize(st), birthOf(dir, path[len(path)-1]))
+			c.add(diskSize(st), birthOf(dir, path[len(path)-1]), func() string { return filepath.Join(top, filepath.Join(path...)) })
 		}
 		return nil
 	})

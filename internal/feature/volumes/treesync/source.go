@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -159,13 +160,23 @@ type Contents struct {
 	Files, Bytes int64
 	// Oldest is when the oldest was created, in Unix nanoseconds; 0: not known.
 	Oldest int64
+	// Paths has the files, unless there are more than FewFiles.
+	Paths []string
 }
 
-func (c *Contents) add(bytes, born int64) {
+// FewFiles bounds Contents.Paths.
+const FewFiles = 9
+
+func (c *Contents) add(bytes, born int64, path func() string) {
 	if c.Files == 0 || born < c.Oldest {
 		c.Oldest = born
 	}
 	c.Files, c.Bytes = c.Files+1, c.Bytes+bytes
+	if c.Files <= FewFiles {
+		c.Paths = append(c.Paths, path())
+	} else {
+		c.Paths = nil
+	}
 }
 
 // Contents returns what the last round has seen.
@@ -174,8 +185,11 @@ func (s *Source) Contents() (c Contents) {
 		return c
 	}
 	for _, o := range s.known.objects {
-		if o.kind == unix.S_IFREG {
-			c.add(o.bytes, o.born)
+		if o.kind == unix.S_IFREG && len(o.names) > 0 {
+			c.add(o.bytes, o.born, func() string {
+				path, _ := o.names[0].path()
+				return filepath.Join(s.Dir, path)
+			})
 		}
 	}
 	return c

@@ -67,6 +67,7 @@ type source struct {
 	treesync.Source
 	volume  volume.Volume
 	checked time.Time // until when it is compared enough
+	lineage lineage
 }
 
 func newSession(ctx context.Context, cfg Config, sb *shoalv1.Standby) *session {
@@ -82,6 +83,9 @@ func (s *session) awaitEnd() {
 	<-s.ctx.Done()
 	s.turn <- struct{}{}
 	s.reset()
+	for _, from := range s.sources {
+		from.lineage.close()
+	}
 }
 
 func (s *session) reset() {
@@ -181,9 +185,10 @@ func (c *call) run(ctx context.Context) (*outcome, error) {
 	}
 	for _, from := range c.sources {
 		now, v := from.Contents(), from.volume
-		if why := refusal(c.req, v.Name, now); why != "" {
+		if why := refusal(c.req, v.Name, now, from.lineage.unbroken(now.Paths)); why != "" {
 			return &outcome{Trouble: why, Refused: true}, nil
 		}
+		from.lineage.follow(now.Paths)
 		out.Has[v.Name] = &shoalv1.StandbyContents{Files: now.Files, Bytes: now.Bytes, Labels: v.Labels}
 	}
 	out.TakenNs, out.AfterMs = at.UnixNano(), at.Sub(c.began).Milliseconds()
@@ -206,7 +211,7 @@ func (c *call) open(ctx context.Context, from *source, name string) (why string,
 	}
 	from.checked = time.Now().Add(checkRest)
 	now, err := treesync.ContentsOf(ctx, v.Path)
-	return refusal(c.req, name, now), err
+	return refusal(c.req, name, now, from.lineage.unbroken(now.Paths)), err
 }
 
 // take makes the rounds up to a moment.

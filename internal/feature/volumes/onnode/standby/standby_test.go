@@ -39,7 +39,7 @@ func TestRefusal(t *testing.T) {
 		if c.renewed {
 			req.TakenNs = 0
 		}
-		if why := refusal(req, "pg", c.now); (why != "") != c.bad {
+		if why := refusal(req, "pg", c.now, false); (why != "") != c.bad {
 			t.Errorf("%s: %q", name, why)
 		}
 	}
