@@ -259,6 +259,7 @@ func (plan StandbyPlan) rank(g *Guarded, n *node, trouble NodeTrouble) (rank int
 	vs := &plan.p.s.volumes
 	used := slices.ContainsFunc(g.Volumes, func(name string) bool { return vs.inUseOn(name, n.ID) })
 	unfit := n.Level < levels.V1_2 || n.DiskFault != "" || used
+	unfit = unfit || vs.lacksDisk(n) != ""
 	if unfit || !keeps(n) || trouble(n.ID, g.Named) {
 		return 0
 	}

@@ -165,3 +165,14 @@ func (vs *volumes) lostWarnings(vol *volume, told map[string]bool) (out []Volume
 	}
 	return out
 }
+
+// lacksDisk says why the managers bring no data to a node by themselves, or returns "". A node that has lost a volume may
+// run without its disk, and mounting that again hides all that was written meanwhile.
+func (vs *volumes) lacksDisk(n *node) string {
+	for _, name := range slices.Sorted(maps.Keys(vs.byNode[n.ID])) {
+		if vs.copyOn(name, n.ID).Lost && !spec.IsDirectory(name) {
+			return fmt.Sprintf("%s has lost volume %s, so its disk may be missing", n.Name, name)
+		}
+	}
+	return ""
+}

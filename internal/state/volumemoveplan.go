@@ -133,7 +133,7 @@ func (p *planner) moveOff(r replica, volume string, from *node) (m *spec.VolumeM
 			if n == from || !again && slices.ContainsFunc(failed, func(f *spec.VolumeMove) bool { return f.To == n.ID }) {
 				return false
 			}
-			why := p.targetObstacle(m, plans, n)
+			why := cmp.Or(p.targetObstacle(m, plans, n), p.s.volumes.lacksDisk(n))
 			if why == "" && rests {
 				why = p.s.volumes.memberObstacle(r.v, n)
 			}
