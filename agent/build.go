@@ -28,12 +28,14 @@ import (
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/control"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
+	canarynode "github.com/shoalnet/shoal/internal/feature/canary/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	"github.com/shoalnet/shoal/internal/feature/encryption/onnode/pairs"
 	evidencenode "github.com/shoalnet/shoal/internal/feature/evidence/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
+	"github.com/shoalnet/shoal/internal/feature/logs/logstore"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
@@ -230,8 +232,13 @@ func (m *member) buildTasks(id identity.Identity) {
 		Node: id.NodeID, Managers: m.client, Runtime: leaser, Log: m.log,
 		Running: func() map[string]spec.Lease { return m.tasks.Writers() },
 	})
+	m.logs = logstore.New(logstore.Config{
+		Dir: m.cfg.logDir(), TaskDir: filepath.Join(m.cfg.DataDir, "tasks"), Age: m.cfg.LogAge, Percent: m.cfg.LogPercent,
+		Tasks: func() []spec.Task { return m.tasks.Replicas() }, Log: m.log,
+	})
 	m.tasks = runner.New(runner.Config{
-		Runtime: m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(), HostMoved: id.Moved,
+		KeepOutput: m.logs.Keep,
+		Runtime:    m.cfg.Runtime, DNS: m.dns, Instance: m.cfg.Instance, HostAddr: id.DataPath(), HostMoved: id.Moved,
 		HeldPort: func(task string) error { return m.data.HeldPort(task) },
 		Probed:   m.paths.Probed, Search: m.cfg.SearchDomains, Count: m.requests.CountTask, Poll: m.cfg.Poll, Examiner: m.cfg.examiner(),
 		Owners: ownnet.Records(filepath.Join(m.cfg.DataDir, "own-networks")),
@@ -311,10 +318,14 @@ func (m *member) buildRenewal() {
 
 // buildAPI creates the server of the calls that concern this node.
 func (m *member) buildAPI() {
+	m.counter = canarynode.Counter{
+		Instance: m.cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: m.cfg.Requests,
+		Proxy: m.proxy.TaskCounts, Waiting: m.proxy.Waiting,
+	}
 	m.api = nodeapi.New(m.ctx, nodeapi.Config{
 		Self: m.self.Get, Assignment: m.assigned.Get, Tasks: m.tasks, Runtime: m.cfg.Runtime, Journal: m.journal,
 		Images: m.cfg.Images, TellImages: m.images.Tell, FindImage: m.images.FindImage, Files: m.cfg.Files, Remover: m.images.Remover,
-		Volumes: m.cfg.Volumes, Mover: m.mover,
+		Volumes: m.cfg.Volumes, Mover: m.mover, Logs: m.logs,
 		Kernel: m.kernel, Tracer: m.cfg.Tracer, Flows: m.cfg.Flows, Probe: m.paths.Probe, Requests: m.requests.Minutes,
 		RouteStats: m.proxy.RouteStats, AimProxy: m.proxy.Aim, Dial: m.cfg.Dial, Witness: m.witness,
 		Check:  m.cfg.gate.Interceptor(m.tasks.Find),

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"strconv"
 	"time"
 
@@ -146,9 +147,12 @@ type Config struct {
 	// ImageTTL is how long an image that only tasks asked for stays after the last
 	// of them; 0: for ever.
 	ImageTTL time.Duration
-	Overlay  overlay.Dataplane
-	VIP      vip.Dataplane
-	Ingress  ingress.Dataplane // nil: no published ports
+	// LogAge is how long the output of replicas is kept, and LogPercent how much of the disk it may take. 0: none is kept.
+	LogAge     time.Duration
+	LogPercent float64
+	Overlay    overlay.Dataplane
+	VIP        vip.Dataplane
+	Ingress    ingress.Dataplane // nil: no published ports
 	// FastPath lets packets of established connections pass by the rules; nil: it is off, for
 	// the reason in FastPathReason.
 	FastPath       fastpath.Dataplane
@@ -334,3 +338,6 @@ const NodeHeader = peer.NodeHeader
 
 // ExitHeader is the header of an error of Exec that has the exit status of a program that did not start.
 const ExitHeader = nodeapi.ExitHeader
+
+// logDir has the output of replicas that is kept.
+func (c Config) logDir() string { return filepath.Join(c.DataDir, "logs") }

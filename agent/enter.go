@@ -108,7 +108,7 @@ func (a *Agent) abandon(m *member) {
 
 // forget makes this node one of no cluster, on disk and in the kernel.
 func (a *Agent) forget() error {
-	errs := []error{a.cfg.Cleanup(), a.removeClusterFiles(), a.removeParked()}
+	errs := []error{a.cfg.Cleanup(), a.removeClusterFiles(), a.removeParked(), os.RemoveAll(a.cfg.logDir())}
 	// A new ID: the old one is of the old cluster.
 	id := &identity.Identity{Format: identity.Format, NodeID: spec.NewID(), Name: a.identity().Name, Host: a.identity().Host}
 	a.setIdentity(id)

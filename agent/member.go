@@ -30,12 +30,14 @@ import (
 	"github.com/shoalnet/shoal/internal/base/diskwatch"
 	"github.com/shoalnet/shoal/internal/control"
 	backendsnode "github.com/shoalnet/shoal/internal/feature/backends/onnode"
+	canarynode "github.com/shoalnet/shoal/internal/feature/canary/onnode"
 	encryptionnode "github.com/shoalnet/shoal/internal/feature/encryption/onnode"
 	"github.com/shoalnet/shoal/internal/feature/encryption/onnode/pairs"
 	evidencenode "github.com/shoalnet/shoal/internal/feature/evidence/onnode"
 	floatingnode "github.com/shoalnet/shoal/internal/feature/floating/onnode"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
 	lannode "github.com/shoalnet/shoal/internal/feature/lan/onnode"
+	"github.com/shoalnet/shoal/internal/feature/logs/logstore"
 	meshnode "github.com/shoalnet/shoal/internal/feature/mesh/onnode"
 	multicastnode "github.com/shoalnet/shoal/internal/feature/multicast/onnode"
 	namesnode "github.com/shoalnet/shoal/internal/feature/names/onnode"
@@ -122,6 +124,8 @@ type member struct {
 	outside    *backendsnode.Watcher
 	requests   *requestlog.Log
 	images     *imagesnode.Keeper
+	counter    canarynode.Counter
+	logs       *logstore.Store
 	mover      *mover.Mover // nil: the node has no volumes
 	plugins    *plugins.Watcher
 	renewal    *renewal.Renewer

@@ -10,7 +10,6 @@ import (
 	"github.com/shoalnet/shoal/agent/internal/report"
 	"github.com/shoalnet/shoal/agent/internal/usage"
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
-	canarynode "github.com/shoalnet/shoal/internal/feature/canary/onnode"
 	notifynode "github.com/shoalnet/shoal/internal/feature/notify/onnode"
 	"github.com/shoalnet/shoal/internal/node/assignment"
 	"github.com/shoalnet/shoal/internal/node/metrics"
@@ -59,10 +58,8 @@ func (m *member) list() partlist.List {
 		&usage.Traffic{Tasks: m.tasks, Assignment: m.assigned.Get},
 		usage.PerTask{Tasks: m.tasks, Assignment: m.assigned.Get, Usage: cfg.Runtime.Usage},
 		checks.Canaries,
-		&canarynode.Counter{
-			Instance: cfg.Instance, Assignment: m.assigned.Get, View: m.data.View, Kernel: cfg.Requests,
-			Proxy: m.proxy.TaskCounts, Waiting: m.proxy.Waiting,
-		},
+		&m.counter,
+		m.logs.Run,
 		checks.StableAddresses,
 		checks.Backends,
 		m.outside,

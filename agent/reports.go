@@ -21,6 +21,7 @@ func (m *member) reported() report.Node {
 		Reported: func(req *shoalv1.ReportRequest, resp *shoalv1.ReportResponse) {
 			m.mover.Changed(resp.VolumesIndex)
 			m.images.Reported(req, resp)
+			m.counter.Reported(resp)
 		},
 		Evicted:   m.evicted,
 		Displaced: m.address.Displaced,

@@ -345,7 +345,7 @@ func ToUpdateStatus(u *shoalv1.UpdateStatus) *spec.UpdateStatus {
 		return nil
 	}
 	return &spec.UpdateStatus{State: u.GetState(), StartedAt: u.GetStartedAtMs(), CompletedAt: u.GetCompletedAtMs(), Message: u.GetMessage(), Since: u.GetSince(),
-		Cause: ToCause(u.GetCause())}
+		Cause: ToCause(u.GetCause()), Halted: u.GetHalted()}
 }
 
 // Service is s on the wire; running is the leader's count.
@@ -363,10 +363,10 @@ func Service(s spec.Service, running int) *shoalv1.Service {
 		out.PreviousSpec = ServiceSpec(*s.Previous)
 	}
 	out.Canary, out.Outside, out.Runs = Canary(s.Canary), Outside(s.Outside), Runs(s.Runs)
-	out.Restored, out.KeepsVolumes = s.Restored, s.KeepsVolumes
+	out.Restored, out.Stopped, out.KeepsVolumes = s.Restored, s.Stopped, s.KeepsVolumes
 	if u := s.Update; u != nil {
 		out.UpdateStatus = &shoalv1.UpdateStatus{State: u.State, StartedAtMs: u.StartedAt, CompletedAtMs: u.CompletedAt, Message: u.Message, Since: u.Since,
-			Cause: Cause(u.Cause)}
+			Cause: Cause(u.Cause), Halted: u.Halted}
 	}
 	return out
 }
@@ -391,6 +391,7 @@ func ToService(s *shoalv1.Service) (spec.Service, error) {
 		out.Previous = &p
 	}
 	out.Update, out.Runs, out.Restored = ToUpdateStatus(s.GetUpdateStatus()), ToRuns(s.GetRuns()), s.GetRestored()
+	out.Stopped = s.GetStopped()
 	out.KeepsVolumes = s.GetKeepsVolumes()
 	if out.Canary, err = ToCanary(s.GetCanary()); err != nil {
 		return out, err

@@ -2,7 +2,11 @@ package api
 
 // Steps of a NoteDeployRequest.
 const (
-	DeployBegin  = "begin"  // the first change follows
-	DeployEnd    = "end"    // the deploy or rollback has succeeded
+	DeployOpen   = "open"   // the first change follows
+	DeployClose  = "close"  // the last change is made
 	DeployForget = "forget" // the stack is removed
 )
+
+// DeployHeader names the deploy that a change belongs to, as STACK/NUMBER. The managers refuse the change if that deploy has
+// ended.
+const DeployHeader = "Shoal-Deploy"

@@ -609,6 +609,12 @@ func (c *Client) Explain(err error) error {
 	return c.plain().Explain(err)
 }
 
+// FetchImage has a node get the managers' image of a name from other nodes, and reports whether it has done so. node is an
+// ID, or "" for the agent's own.
+func (c *Client) FetchImage(ctx context.Context, image, node string) bool {
+	return c.plain().FetchImage(ctx, image, node)
+}
+
 // FindAnywhere looks for a task on the nodes that answer: one that the managers have
 // just forgotten is on its own for a moment more.
 func (c *Client) FindAnywhere(ctx context.Context, ref string) *shoalv1.Task {
@@ -627,6 +633,12 @@ func (c *Client) KeepsImage(ctx context.Context, s *shoalv1.Service, found *shoa
 // Who is linked to must be on one of the networks of who links.
 func (c *Client) Link(ctx context.Context, t *shoalv1.TaskSpec, name string, on []*shoalv1.NetworkAttachment) error {
 	return c.plain().Link(ctx, t, name, on)
+}
+
+// Logs passes on the output of some services in order of time, also that of replicas that are gone. It notes from when the
+// output is complete. With Follow it goes on with what comes, until all the services are removed.
+func (c *Client) Logs(ctx context.Context, services []*shoalv1.Service, o LogOptions, s LogSink) error {
+	return c.plain().Logs(ctx, services, o, s)
 }
 
 // MoveVolume begins or cancels the move of a volume. It retries if the agent or the leader restarts.
@@ -685,7 +697,7 @@ func (c *Client) ReplaceBlob(ctx context.Context, b *shoalv1.Blob) (*shoalv1.Blo
 }
 
 // RollbackNetworks returns the IDs of the networks that a rollback of a service or a stack, or the promotion of a canary,
-// puts a service on. A prune keeps them. It leaves out the stacks that the caller may not roll back.
+// puts a service on. A prune keeps them.
 func (c *Client) RollbackNetworks(ctx context.Context) (map[string]bool, error) {
 	return c.plain().RollbackNetworks(ctx)
 }
@@ -706,7 +718,7 @@ func (c *Client) RunningTask(ctx context.Context, ref string) (*shoalv1.Task, er
 	return c.plain().RunningTask(ctx, ref)
 }
 
-// ServiceLogs passes the output of all of a service's tasks on. With Follow it takes
+// ServiceLogs passes the output of the tasks on that the managers list for a service. With Follow it takes
 // up the tasks that come, and ends when the service is removed, which it says. The stored
 // lines come in order of time, unless they are very many or their node is slow.
 func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions, s LogSink) error {
@@ -932,6 +944,9 @@ func EditService(s *shoalv1.Service) *Edit {
 //
 //	// OneRun makes Follow stop when the program ends, even if its restart policy starts it again.
 //	OneRun bool
+//
+//	// Pattern is a regular expression that a line has to contain. Only [Client.Logs] obeys it.
+//	Pattern string
 type LogOptions = plain.LogOptions
 
 // LogSink takes output. Calls come one at a time.

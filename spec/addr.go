@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
@@ -9,6 +10,9 @@ import (
 // ParseAddr parses an IP address as people write it: an IPv6 address may be in brackets.
 // An IPv4 address in IPv6 form (::ffff:192.0.2.1) is returned as IPv4.
 func ParseAddr(s string) (netip.Addr, error) {
+	if strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == 0x7f }) { // a zone could have any
+		return netip.Addr{}, fmt.Errorf("%q is not an IP address", s)
+	}
 	if in, ok := strings.CutPrefix(s, "["); ok && strings.HasSuffix(in, "]") {
 		a, err := netip.ParseAddr(strings.TrimSuffix(in, "]"))
 		if err == nil && a.Is6() {

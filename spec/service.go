@@ -645,6 +645,8 @@ type Service struct {
 	Runs *Runs `json:"runs,omitempty" level:"28"`
 	// Restored is set while a job has no run, because a rollback has given it its spec. Like Runs, it changes without Version.
 	Restored bool `json:"restored,omitempty" level:"30"`
+	// Stopped is set while a user has stopped all replicas. It changes without Version, too.
+	Stopped bool `json:"stopped,omitempty" level:"30"`
 	// KeepsVolumes is set while replicas inherit volumes without names. It changes without Version.
 	KeepsVolumes bool `json:"keeps_volumes,omitempty" level:"30"`
 }

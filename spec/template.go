@@ -293,6 +293,7 @@ func plainTemplateError(err error) error {
 	} else if i := strings.Index(s, ": "); i >= 0 && strings.HasPrefix(s, ":") {
 		s = s[i+2:]
 	}
+	s, _, _ = strings.Cut(s, " in type ") // the rest is a type of Go
 	return fmt.Errorf("%s", strings.TrimPrefix(s, "error calling "+stepName+": "))
 }
 

@@ -156,6 +156,8 @@ type UpdateStatus struct {
 	Since uint64 `json:"since,omitempty" level:"4"`
 	// Cause is that of the failed task which Message quotes.
 	Cause Cause `json:"cause,omitzero" level:"13"`
+	// Halted is set if a user has paused it.
+	Halted bool `json:"halted,omitempty" level:"30"`
 }
 
 // Active tells whether tasks are being replaced.

@@ -33,6 +33,7 @@ var prefixLines = map[string][]string{
 	},
 	"service": {
 		"svc update -d --replicas 2 REF", "svc scale -d REF=2", "svc rollback -d REF", "svc rebalance -d REF",
+		"svc halt REF", "svc resume -d REF", "svc stop -d REF", "svc start -d REF", "svc run -d REF",
 		"svc promote -d REF", "svc rm REF REF", "net connect thing REF", "net disconnect thing REF",
 	},
 	"task": {
@@ -145,7 +146,7 @@ func TestPrefixLinesAreComplete(t *testing.T) {
 	var walk func(*cobra.Command)
 	walk = func(cmd *cobra.Command) {
 		switch cmd.Name() {
-		case "create", "import", "lab": // their arguments have no IDs
+		case "create", "import", "lab", "deploy": // their arguments have no IDs
 			return
 		}
 		if cli.Changes(cmd) && takesObject.MatchString(cmd.Use) && !tested[cmd] {

@@ -62,7 +62,7 @@ var wrong = []struct {
 	{"svc update", 2, "takes at least 1 arguments"},
 	{"svc ps", 2, "takes at least 1 arguments"},
 	{"svc rm", 2, "takes at least 1 arguments"},
-	{"svc logs", 2, "takes 1 arguments"},
+	{"svc logs", 2, "takes at least 1 arguments"},
 	{"run", 2, "no command"},
 	{"exec", 2, "exec takes a task and a command"},
 	{"exec t", 2, "exec takes a task and a command"},

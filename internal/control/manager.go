@@ -356,6 +356,9 @@ func (m *Manager) Propose(ctx context.Context, c state.Command) (state.Result, e
 	}
 	if a := leader.ActOf(ctx); a != nil {
 		c = c.Hiding(a.Private)
+		if c.RecordAudit == nil {
+			c.Deploy = a.Deploy
+		}
 	}
 	level, err := m.levels.allowed(c)
 	if err != nil {

@@ -111,6 +111,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 		return resp.GetSnapshot(), err
 	}}))
 	add(m, canaryleader.New(h))
+	updates := add(m, canaryleader.NewUpdates(h))
 	add(m, jobsleader.New(h))
 	s.Notifier = add(m, notifyleader.New(h, notifyleader.Config{
 		Self: cfg.Node.ID, Agent: cfg.Agent, Dir: cfg.DataDir, Leader: m.Leader,
@@ -127,7 +128,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	}))
 	s.Nodes = nodes.New(h, nodes.Config{
 		Self: cfg.Node.ID, Peer: cfg.Peer, Voters: m.voting, Reach: paths, Faults: found, Ways: s.Board, Parts: &m.parts,
-		StoreLAN: s.LANs.Store, WantsImages: s.Holds, TooLow: m.levels.tooLow,
+		StoreLAN: s.LANs.Store, WantsImages: s.Holds, Updating: updates.Watched, TooLow: m.levels.tooLow,
 	})
 	s.Authority = add(m, trust.New(h, cfg.Node, s.Nodes, monitor))
 	s.Networks = networks.New(h, s.Steps, cfg.HostRoutes)
@@ -135,7 +136,7 @@ func (m *Manager) buildParts(wakeVoters chan struct{}) {
 	s.Services = services.New(h, found, s.Routes, s.Backups)
 	s.Containers = attached.New(h, s.Services, s.Networks)
 	s.Blobs = blobs.New(h)
-	s.Stacks = stacks.New(h)
+	s.Stacks = add(m, stacks.New(h))
 	s.Drafts = drafts.New(h, drafts.Config{
 		Users: s.Users, Services: s.Services, HostRoutes: cfg.HostRoutes, Allowed: m.levels.allowed,
 	})

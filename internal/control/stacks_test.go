@@ -27,7 +27,7 @@ func TestKeptVersionOfASecret(t *testing.T) {
 		})
 	}
 	eventually(t, "the record", func() error {
-		_, err := n.ctl.NoteDeploy(testCtx(t), &shoalv1.NoteDeployRequest{Stack: "shop", Step: api.DeployBegin, Secrets: []string{"pw"}})
+		_, err := n.ctl.NoteDeploy(testCtx(t), &shoalv1.NoteDeployRequest{Stack: "shop", Step: api.DeployOpen})
 		return err
 	})
 	replace := func(b *shoalv1.Blob, kept string) (*shoalv1.Blob, error) {

@@ -3,7 +3,10 @@ package leader
 import (
 	"context"
 	"net/http"
+	"strconv"
+	"strings"
 
+	"github.com/shoalnet/shoal/api"
 	"github.com/shoalnet/shoal/internal/api/access"
 	"github.com/shoalnet/shoal/internal/leader/once"
 	"github.com/shoalnet/shoal/internal/state"
@@ -17,7 +20,8 @@ type Act struct {
 	Entry    spec.AuditEntry
 	Proposed bool // the entry went into the log with a command
 	Once     *once.Call
-	Private  []state.Private // names that the call's command makes private
+	Deploy   *state.DeployRef // that the call belongs to, or nil
+	Private  []state.Private  // names that the call's command makes private
 }
 
 type actKey struct{}
@@ -77,3 +81,16 @@ func RequestID(asked string, h http.Header) string {
 	}
 	return spec.NewID()
 }
+
+// DeployOf returns the deploy that a call's header names, or nil.
+func DeployOf(h http.Header) *state.DeployRef {
+	stack, number, found := strings.Cut(h.Get(api.DeployHeader), "/")
+	if !found {
+		return nil
+	}
+	n, _ := strconv.Atoi(number) // no deploy has the number 0
+	return &state.DeployRef{Stack: Cut(stack, MaxSaid), Number: n}
+}
+
+// Unattributed returns a context for the leader's own commands during a call.
+func Unattributed(ctx context.Context) context.Context { return (*Act)(nil).With(ctx) }

@@ -66,6 +66,8 @@ type Task struct {
 	// Keep: it may be started again (Renew), and goes on with the files that it has of
 	// its own, as a container in Docker does. They stay until Remove.
 	Keep bool `json:"keep,omitempty"`
+	// Replica is set for a service's task. The agent collects the output that no longer fits its files.
+	Replica bool `json:"replica,omitempty"`
 	// KeepsVolumes and Inherited are those of its [spec.Task].
 	KeepsVolumes bool           `json:"keeps_volumes,omitempty"`
 	Inherited    []spec.Storage `json:"inherited,omitempty"`

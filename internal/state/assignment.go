@@ -157,7 +157,7 @@ func (s *State) addServices(a *Delta, has, had map[string]bool) {
 // registry login and the options of its volumes, as part of the tasks.
 func told(v spec.Service) spec.Service {
 	v.Previous, v.Update, v.Spec.Docker, v.Canary = nil, nil, v.Spec.PostedForNodes(), toldCanary(v.Canary)
-	v.SlotAddrs, v.Runs, v.Restored, v.KeepsVolumes = nil, nil, false, false // they change without the service's version
+	v.SlotAddrs, v.Runs, v.Restored, v.Stopped, v.KeepsVolumes = nil, nil, false, false, false // they change without the service's version
 	if v.Spec.Scheduled() {
 		v.Spec.RestartCondition = spec.RestartNone // a node without managers must not repeat a run
 	}

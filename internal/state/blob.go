@@ -185,7 +185,7 @@ func (c Command) releasesBlobs() bool {
 			}
 		}
 	}
-	return c.JudgeCanary != nil && c.JudgeCanary.Verdict != "" || c.NoteDeploy != nil ||
+	return c.JudgeCanary != nil && c.JudgeCanary.Verdict != "" || c.NoteDeploy != nil || c.ChangeHistory != nil ||
 		c.ReplaceBlob != nil || c.UpdateService != nil || c.RemoveService != nil || c.StopTask != nil || c.RemoveNode != nil
 }
 
@@ -199,6 +199,7 @@ func (s *State) sweepBlobs() {
 		}
 	}
 	s.deploys.keepBlobs(unused)
+	s.histories.keepBlobs(unused)
 	keep := func(t *spec.TaskSpec) {
 		for _, refs := range [][]spec.BlobRef{t.Secrets, t.Configs} {
 			for _, r := range refs {

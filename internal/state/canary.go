@@ -328,7 +328,7 @@ func (s *State) promote(v *service, reason string, now int64) error {
 // dropCanary ends a canary and its tasks. It doesn't touch the old replicas.
 func (s *State) dropCanary(v *service, reason string, now int64) {
 	for _, t := range v.newVersion().tasks {
-		s.end(t, spec.DesiredShutdown)
+		s.endFor(t, spec.DesiredShutdown, "its canary was rolled back")
 	}
 	c := *v.Canary
 	c.State, c.Spec, c.Percent, c.Message = spec.CanaryRolledBack, nil, 0, "canary rolled back"+reason

@@ -31,6 +31,8 @@ type Command struct {
 	Request *Request `json:"request,omitempty" level:"14"`
 	// Private goes with a command that creates or changes a service. It is a pointer, so that commands can be compared.
 	Private *[]Private `json:"private,omitempty" level:"16"`
+	// Deploy is no kind of command either. It refuses the command if that deploy has ended, and else makes it a part of it.
+	Deploy *DeployRef `json:"deploy,omitempty" level:"30"`
 
 	InitCluster   *InitCluster   `json:"init_cluster,omitempty"`
 	CreateNetwork *CreateNetwork `json:"create_network,omitempty"`
@@ -111,6 +113,7 @@ type Command struct {
 	ChangeNotices *ChangeNotices `json:"change_notices,omitempty" level:"30"`
 	ChangeStandby *ChangeStandby `json:"change_standby,omitempty" level:"30"`
 	ChangeBackups *ChangeBackups `json:"change_backups,omitempty" level:"30"`
+	ChangeHistory *ChangeHistory `json:"change_history,omitempty" level:"30"`
 }
 
 // Cluster is what is fixed at init.
@@ -212,6 +215,12 @@ type UpdateService struct {
 	Run bool `json:"run,omitempty" level:"28"`
 	// Restore says that Spec is a former one. A job then gets it without a run.
 	Restore bool `json:"restore,omitempty" level:"30"`
+	// Halt, instead of all else, pauses the update that is under way.
+	Halt bool `json:"halt,omitempty" level:"30"`
+	// Stopped, instead of all else, stops or starts all replicas.
+	Stopped *bool `json:"stopped,omitempty" level:"30"`
+	// Resume continues a paused update. With Spec, it does so even if that only scales.
+	Resume bool `json:"resume,omitempty" level:"30"`
 	// ByLoad lets Rebalance move a service's only replica to a node with fewer tasks.
 	ByLoad bool `json:"by_load,omitempty" level:"25"`
 	// KeepPreviousSize keeps a scale out of the spec that an unfinished update rolls back to.
@@ -414,7 +423,7 @@ func Decode(b []byte) (Command, error) {
 // Kind names the kind of command that is set, like "CreateNetwork"; "" when
 // none or more than one is.
 func (c Command) Kind() string {
-	c.Audit, c.Request, c.Private = nil, nil, nil
+	c.Audit, c.Request, c.Private, c.Deploy = nil, nil, nil, nil
 	v, kind := reflect.ValueOf(c), ""
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Kind() == reflect.Pointer && !f.IsNil() {

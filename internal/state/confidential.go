@@ -72,7 +72,7 @@ func (s *State) Confidential() (f Fingerprints) {
 			f.addService(v.Canary.Spec)
 		}
 	}
-	for sp := range s.deploys.FormerServices() {
+	for sp := range s.histories.FormerServices() {
 		f.addService(&sp)
 	}
 	for _, t := range s.tasks {

@@ -10,8 +10,8 @@ import (
 	"github.com/shoalnet/shoal/spec"
 )
 
-// A client carries a deploy out, in many commands. Before the first it names the objects that it will change, and the state
-// copies them. A rollback is a deploy of these copies, and is noted in the same way, so a second rollback undoes the first.
+// This file has the one record for each stack that version 1.1 kept. It only serves the replay of that version's log.
+// migrateDeploys turns the records into histories: see history.go.
 
 const (
 	// MaxDeployRecord bounds what is kept for one stack, in bytes of JSON. A larger record is dropped.
@@ -53,8 +53,6 @@ type FormerDeploy struct {
 	Blobs    []spec.Blob        `json:"blobs,omitempty" level:"28"`    // without data: the state keeps these versions
 	Networks map[string]string  `json:"networks,omitempty" level:"28"` // names of the services' networks, by ID
 	Needs    []DeployNeed       `json:"needs,omitempty" level:"28"`
-	// Storage has the volumes without names of the services that the deploy prunes, by the service's name.
-	Storage map[string]storage `json:"storage,omitempty" level:"30"`
 }
 
 // deploy is the record of a stack's last deploy or rollback.
@@ -86,39 +84,19 @@ type deployEnv interface {
 	serviceNamed(name string) *service
 }
 
-// Deploys is the part of the state that lets stacks be rolled back.
+// Deploys has the records.
 type Deploys struct {
 	env     deployEnv
 	byStack map[string]*deploy
 }
 
-// Deploys returns a view that is valid as long as the state may be read.
-func (s *State) Deploys() Deploys { return s.deploys }
-
-// WayBack returns what a rollback of a stack restores, and the version of its record. It returns nil without a record.
-func (ds Deploys) WayBack(stack string) (*FormerDeploy, uint64) {
-	if d := ds.byStack[stack]; d != nil {
-		return d.wayBack(), d.Version
-	}
-	return nil, 0
-}
-
-// AwaitsEnd reports whether a stack's deploy, or its rollback, has begun and isn't known to have succeeded.
-func (ds Deploys) AwaitsEnd(stack string, rollback bool) bool {
+// awaitsEnd reports whether a stack's deploy, or its rollback, has begun and isn't known to have succeeded.
+func (ds Deploys) awaitsEnd(stack string, rollback bool) bool {
 	d := ds.byStack[stack]
 	if d == nil || rollback != (d.Goal != nil) {
 		return false
 	}
 	return rollback || len(d.Updated)+len(d.Unmade)+len(d.Unpruned) > 0
-}
-
-// FormerServices yields the specs that rollbacks of stacks restore, in no order.
-func (ds Deploys) FormerServices() iter.Seq[spec.ServiceSpec] {
-	var all []spec.ServiceSpec
-	for _, f := range ds.all() {
-		all = append(all, f.Services...)
-	}
-	return slices.Values(all)
 }
 
 func (ds Deploys) all() (out []*FormerDeploy) {
@@ -147,7 +125,7 @@ func (ds Deploys) note(c *NoteDeploy) error {
 	switch d := ds.byStack[c.Stack]; {
 	case c.Forget:
 		delete(ds.byStack, c.Stack)
-	case c.End && ds.AwaitsEnd(c.Stack, c.Rollback):
+	case c.End && ds.awaitsEnd(c.Stack, c.Rollback):
 		d.Goal, d.Updated, d.Unmade, d.Unpruned = nil, nil, nil, nil
 	case c.End:
 	case c.Rollback && (d == nil || d.Version != c.Version):
@@ -175,7 +153,6 @@ func (ds Deploys) begin(c *NoteDeploy, last *deploy) {
 		d.Former = *last.wayBack()
 	}
 	d.Former = ds.withBlobs(ds.withServices(d.Former, c), c)
-	d.Former.Storage = ds.withStorage(d.Former, c.Pruned)
 	d.Updated = slices.Clone(c.Services)
 	ds.byStack[c.Stack] = d
 	if text, _ := json.Marshal(d); len(text) > MaxDeployRecord { // plain values, which commands have brought as JSON
@@ -297,4 +274,35 @@ func (ds Deploys) restore(in []*deploy) {
 			ds.byStack[d.Stack] = d
 		}
 	}
+}
+
+// migrateDeploys gives each stack with a record a history of two deploys: the record's way back, and what runs now.
+func migrateDeploys(s *State) {
+	for _, d := range s.deploys.snapshot() {
+		f, h := d.wayBack(), s.histories.ensure(d.Stack)
+		last := s.histories.present(h, spec.DeployFiles, d.Former.Until)
+		last.Needs, last.Outcome = d.Needs, spec.DeploySucceeded
+		if d.Goal != nil || s.deploys.failed(d) {
+			last.Outcome = spec.DeployFailed
+		}
+		if !f.Empty {
+			first := last.clone()
+			first.Kind, first.Outcome, first.Needs, first.Began = spec.DeployFound, spec.DeploySucceeded, f.Needs, f.Until
+			maps.Copy(h.Networks, f.Networks)
+			for _, sp := range f.Services {
+				first.Services[sp.Name] = h.keep(sp)
+				last.Undo[sp.Name] = first.Services[sp.Name]
+			}
+			for _, name := range f.Added {
+				delete(first.Services, name)
+				last.Undo[name] = ""
+			}
+			for _, b := range f.Blobs {
+				first.Blobs[blobKey(b)], last.UndoBlobs[blobKey(b)] = b, b
+			}
+			h.add(first)
+		}
+		h.add(last)
+	}
+	clear(s.deploys.byStack)
 }

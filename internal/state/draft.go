@@ -18,6 +18,7 @@ type Draft struct {
 func (s *State) Draft() (Draft, error) {
 	lean := *s
 	lean.certificates, lean.audit, lean.requests = certificates{}, auditLog{}, Requests{}
+	lean.histories.byStack = nil
 	lean.blobs, lean.tasks = nil, maps.Clone(s.tasks)
 	maps.DeleteFunc(lean.tasks, func(_ string, t *task) bool {
 		return t.Service != "" && t.Desired == spec.DesiredShutdown && !t.holds()

@@ -13,4 +13,5 @@ var migrations = []func(*State){
 	migrateCauses,
 	markOwnEncryption,
 	encryptPublicCluster,
+	migrateDeploys,
 }

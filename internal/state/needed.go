@@ -55,7 +55,7 @@ func (s *State) versionsWithMounts() (out []*service) {
 			add(v, v.Canary.Spec)
 		}
 	}
-	for sp := range s.deploys.FormerServices() {
+	for sp := range s.histories.FormerServices() {
 		add(s.serviceNamed(sp.Name), &sp)
 	}
 	return out

@@ -48,6 +48,19 @@ func reservationOf(r spec.Resources) reservation {
 	return reservation{r.ReserveNanoCPUs, r.ReserveMemory}
 }
 
+// Reserved returns what the tasks of a node have reserved.
+func (s *State) Reserved(node string) (nanoCPUs, memory int64) {
+	var sum reservation
+	if n := s.nodes[node]; n != nil {
+		for _, t := range n.tasks {
+			if t.Live() {
+				sum.add(reservationOf(t.Spec.Resources))
+			}
+		}
+	}
+	return sum.nanoCPUs, sum.memory
+}
+
 type room struct {
 	free int
 	err  error // why none is
@@ -161,7 +174,7 @@ func (p *planner) service(v *service) {
 	for i := range p.slots {
 		p.slots[i].asleep = sv.mode.asleep(p, &p.slots[i])
 	}
-	if v.Restored {
+	if v.Restored || v.Stopped {
 		p.endRun(sv)
 		p.completeUpdate(sv)
 		return
@@ -175,7 +188,12 @@ func (p *planner) service(v *service) {
 		return
 	}
 	sv.missing = sv.mode.missing(p, sv)
-	if p.update(sv) {
+	if !p.update(sv) {
+		return
+	}
+	if previous := v.previousVersion(); previous != nil && sv.missing && !v.Spec.Global() {
+		p.growPaused(previous)
+	} else {
 		sv.mode.grow(p, sv)
 	}
 }

@@ -53,7 +53,7 @@ func (s *State) ports(old spec.Service, sp spec.ServiceSpec) (out []spec.Port, i
 	for i, p := range out {
 		if p.Published != 0 {
 			if owner := s.portOwner(p, old.ID, out[:i]); owner != nil {
-				return nil, "", failf(ErrInUse, "service %s: port %d/%s is %w: choose another", sp.Name, p.Published, p.Protocol, owner)
+				return nil, "", failf(ErrInUse, "service %s: port %d/%s is %w: choose another%s", sp.Name, p.Published, p.Protocol, owner, s.orRoute(p, old.ID))
 			}
 		}
 	}

@@ -48,6 +48,8 @@ type answer struct {
 	Cause   spec.Cause `json:"cause,omitzero"`
 
 	Note    string           `json:"note,omitempty"`
+	Deploy  int              `json:"deploy,omitempty"`
+	Stale   bool             `json:"stale,omitempty"`
 	Network *spec.Network    `json:"network,omitempty"`
 	Service *spec.Service    `json:"service,omitempty"`
 	Task    *spec.Task       `json:"task,omitempty"`
@@ -69,7 +71,7 @@ var refusalKinds = []struct {
 
 func encodeAnswer(r Result) string {
 	a := answer{Note: r.Note, Network: r.Network, Service: r.Service, Task: r.Task, Node: r.Node, Move: r.Move,
-		Address: r.Address, User: r.User}
+		Address: r.Address, User: r.User, Deploy: r.Deploy, Stale: r.Stale}
 	if r.Blob != nil { // the content of a secret must not outlast the secret
 		a.Blob = new(*r.Blob)
 		a.Blob.Data = nil
@@ -103,7 +105,7 @@ func (r *requestRecord) result() Result {
 		return Result{Err: refused}
 	}
 	return Result{Note: a.Note, Network: a.Network, Service: a.Service, Task: a.Task, Node: a.Node, Blob: a.Blob,
-		Move: a.Move, Address: a.Address, User: a.User}
+		Move: a.Move, Address: a.Address, User: a.User, Deploy: a.Deploy, Stale: a.Stale}
 }
 
 // Requests are the latest requests with their results. The zero value has none.

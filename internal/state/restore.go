@@ -75,6 +75,7 @@ func (r restorer) cluster() error {
 	s.proxy, s.routing.from = in.Proxy, s.index
 	s.certificates.restore(in.Certificates)
 	s.deploys.restore(in.Deploys)
+	s.histories.restore(in.Histories)
 	s.notices = in.Notices
 	if err := s.restoreAddresses(in.Addresses); err != nil {
 		return err
@@ -188,7 +189,7 @@ func (r restorer) tasks() error {
 	s, in := r.s, r.in
 	for _, ts := range in.Tasks {
 		t := &task{taskRecord: recordOf(ts.Task), seq: ts.Seq, rev: ts.Rev, started: ts.Started, ended: ts.Ended,
-			was: ts.Was, volumes: ts.Volumes, asked: ts.Asked, recall: ts.Recall}
+			was: ts.Was, volumes: ts.Volumes, asked: ts.Asked, recall: ts.Recall, endedFor: ts.EndedFor}
 		if s.tasks[t.ID] != nil || t.seq > s.seq {
 			return fmt.Errorf("task %s is duplicated, or its number %d is beyond the last one", t.Name, t.seq)
 		}

@@ -18,11 +18,11 @@ func TestCommandRoundTrip(t *testing.T) {
 	v := reflect.ValueOf(all)
 	kinds := 0
 	for i := range v.NumField() {
-		if v.Field(i).Kind() != reflect.Pointer || slices.Contains([]string{"Audit", "Request", "Private"}, v.Type().Field(i).Name) {
+		if v.Field(i).Kind() != reflect.Pointer || slices.Contains([]string{"Audit", "Request", "Private", "Deploy"}, v.Type().Field(i).Name) {
 			continue
 		}
 		kinds++
-		c := Command{Rules: Level, Audit: all.Audit, Request: all.Request, Private: all.Private}
+		c := Command{Rules: Level, Audit: all.Audit, Request: all.Request, Private: all.Private, Deploy: all.Deploy}
 		reflect.ValueOf(&c).Elem().Field(i).Set(v.Field(i))
 		if c.RaiseLevel != nil {
 			c.RaiseLevel.Level = Level

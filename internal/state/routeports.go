@@ -74,6 +74,14 @@ func (x *routing) owner(p spec.Port, floating, self string, services map[string]
 	return "used by the routes of service " + first
 }
 
+// orRoute returns the other way out for a service whose port the routes use, or "".
+func (s *State) orRoute(p spec.Port, self string) string {
+	if s.routing.owner(p, floatingOf(s.addresses, p), self, s.services) == "" {
+		return ""
+	}
+	return ", or share it by a route (--route, or x-routes in a stack file)"
+}
+
 // checkRouteLevel refuses routes whose options a node would ignore.
 func checkRouteLevel(nodes []*node, routes []spec.Route) error {
 	for _, r := range routes {

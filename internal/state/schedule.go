@@ -43,6 +43,8 @@ type ScheduleOp struct {
 	Move *spec.VolumeMove `json:"move,omitempty" level:"8"`
 	// Canary is set if Slot or State is of the service's canary.
 	Canary bool `json:"canary,omitempty" level:"11"`
+	// Previous is set if a new task gets the version before a paused update.
+	Previous bool `json:"previous,omitempty" level:"30"`
 	// Cause is that of Message.
 	Cause spec.Cause `json:"cause,omitzero" level:"13"`
 	// Recall says why a replica is taken off its node.
@@ -108,6 +110,9 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 		if op.Kind == OpRemove {
 			return s.removeSlot(v.version(op.Canary), op.Slot)
 		}
+		if op.Previous {
+			return v.previousVersion() != nil && s.createReplica(v.previousVersion(), op, now)
+		}
 		return v.InCanary(op.Task) == op.Canary && s.createReplica(v.version(op.Canary), op, now)
 	}
 	t := s.tasks[op.Task]
@@ -159,7 +164,7 @@ func (s *State) scheduleOp(op ScheduleOp, now int64) bool {
 			return false
 		}
 		t.recall = op.Recall
-		s.end(t, spec.DesiredShutdown)
+		s.endFor(t, spec.DesiredShutdown, s.whyStopped(t))
 		return true
 	case OpLost:
 		n := s.nodes[t.Node]
@@ -273,7 +278,11 @@ func (s *State) removeSlot(v *service, slot int) bool {
 	}
 	v.cutShort(ts)
 	for _, t := range ts {
-		s.end(t, spec.DesiredRemove)
+		why := "its service was scaled down"
+		if v.Spec.Global() {
+			why = s.whyStopped(t)
+		}
+		s.endFor(t, spec.DesiredRemove, why)
 	}
 	if !v.isCanary {
 		s.volumes.dropHomes(v, slot)

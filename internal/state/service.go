@@ -44,7 +44,7 @@ func (s *State) createService(c *CreateService) Result {
 		return refuse(nil)
 	}
 	v := &service{Service: spec.Service{ID: c.ID, Spec: sp, Version: s.index, Created: c.Created}, rev: s.index}
-	v.storage = newStorage(s.level, s.deploys.formerStorage(sp))
+	v.storage = newStorage(s.level, s.histories.formerStorage(sp))
 	if err := s.volumes.admitUpdate(nil, v, sp, c.Earlier...); err != nil {
 		return Result{Err: err}
 	}
@@ -96,6 +96,9 @@ func (s *State) serviceSpec(in spec.ServiceSpec) (spec.ServiceSpec, error) {
 	if level, what := sp.NeedsLevel(); level > s.rules {
 		return sp, failf(ErrLevel, "service %s: %s needs all managers at feature level %d", sp.Name, what, level)
 	}
+	if err := s.checkOneOff(sp); err != nil {
+		return sp, err
+	}
 	if sp.RestartDelay < 0 || sp.RestartMax < 0 {
 		return sp, failf(ErrInvalid, "service %s: restart delay and restart limit can't be negative", sp.Name)
 	}
@@ -144,6 +147,9 @@ func (s *State) vips(old spec.Service, sp spec.ServiceSpec, u *undo) ([]spec.VIP
 		if w := s.networks[a.Network]; !w.Wired() || w.OnLAN() {
 			continue
 		}
+		if !kept[a.Network] && len(a.Addrs) == 0 && s.servesNobody(sp) {
+			continue
+		}
 		addrs := old.VIPsOn(a.Network)
 		if !kept[a.Network] {
 			var err error
@@ -154,6 +160,11 @@ func (s *State) vips(old spec.Service, sp spec.ServiceSpec, u *undo) ([]spec.VIP
 		out = append(out, spec.VIPs{Network: a.Network, Addrs: addrs})
 	}
 	return out, nil
+}
+
+// servesNobody reports whether a service is a job without ports. Its name leads to its tasks, so it needs no virtual IP.
+func (s *State) servesNobody(sp spec.ServiceSpec) bool {
+	return s.rules >= levels.V1_2 && sp.Job() && len(sp.Ports)+len(sp.Routes) == 0
 }
 
 // retake puts back what release took.
@@ -198,6 +209,12 @@ func (s *State) updateService(c *UpdateService) Result {
 			return Result{Err: err}
 		}
 		return Result{Service: new(v.Service)}
+	}
+	if c.Stopped != nil {
+		return s.setStopped(v, *c.Stopped)
+	}
+	if c.Halt || c.Resume && c.Spec == nil {
+		return s.haltOrResume(v, c)
 	}
 	if c.Rebalance {
 		if err := s.rebalance(v, c.ByLoad); err != nil {
@@ -261,6 +278,7 @@ func (s *State) updateService(c *UpdateService) Result {
 		return Result{Err: err}
 	}
 	s.decideRun(v, was, c.Rollback || c.Restore)
+	s.keepPaused(v, before, c)
 	if v.Runs != nil && !c.Rollback && !v.scaledToZero() && v.Spec.ForceUpdate > before.Spec.ForceUpdate {
 		jobRuns{s}.begin(v, 0, c.Now)
 	}

@@ -149,7 +149,7 @@ func (s *State) stir(c Command) {
 		}
 	case c.CreateService != nil, c.JudgeCanary != nil, c.ObserveBackends != nil, c.StepJob != nil: // see renew
 	case c.ChangeAddress != nil, c.ChangeUser != nil, c.RecordAudit != nil, c.ForgetRequests != nil, c.NoteRemoteChange != nil:
-	case c.UpdateProxy != nil, c.ChangeCertificates != nil, c.ReportImage != nil, c.NoteDeploy != nil:
+	case c.UpdateProxy != nil, c.ChangeCertificates != nil, c.ReportImage != nil, c.NoteDeploy != nil, c.ChangeHistory != nil:
 	case c.Certify != nil, c.CreateNetwork != nil, c.CreateBlob != nil, c.ReplaceBlob != nil, c.SetGossipKeys != nil:
 	case c.ReportVolumes != nil: // replicas without a node are planned anyway; see also setMovePhase
 		if n := s.nodes[c.ReportVolumes.Node]; n != nil && !keeps(n) {

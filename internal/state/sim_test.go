@@ -11,8 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalnet/shoal/spec"
 	"pgregory.net/rapid"
+
+	"github.com/shoalnet/shoal/spec"
 )
 
 // tb is what testing.T and rapid.T share.
@@ -656,7 +657,8 @@ func checkInvariants(t tb, s *State) {
 			if v.Spec.EndpointMode != spec.EndpointModeVIP {
 				vips = 0
 			}
-			if wired(v.Spec.Networks) && len(v.VIPs) != vips {
+			needless := len(v.VIPs) == 0 && s.servesNobody(v.Spec)
+			if wired(v.Spec.Networks) && len(v.VIPs) != vips && !needless {
 				t.Fatalf("service %s mode %s has VIPs %v", v.Spec.Name, v.Spec.EndpointMode, v.VIPs)
 			}
 		}

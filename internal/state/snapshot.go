@@ -55,7 +55,8 @@ type snapshot struct {
 
 	Variants []Variants `json:"variants,omitempty" level:"27"`
 
-	Deploys []*deploy `json:"deploys,omitempty" level:"28"`
+	Deploys   []*deploy  `json:"deploys,omitempty" level:"28"`
+	Histories []*History `json:"histories,omitempty" level:"30"`
 
 	Notices   Notices        `json:"notices,omitzero" level:"30"`
 	Standbys  []spec.Standby `json:"standbys,omitempty" level:"30"`
@@ -80,15 +81,16 @@ type serviceSnapshot struct {
 }
 
 type taskSnapshot struct {
-	Task    spec.Task      `json:"task"`
-	Seq     uint64         `json:"seq"`
-	Rev     uint64         `json:"rev,omitempty"`
-	Started int64          `json:"started,omitempty"`
-	Ended   int64          `json:"ended,omitempty"`
-	Was     spec.TaskState `json:"was"`
-	Volumes taskVolumes    `json:"volumes,omitzero" level:"8"`
-	Asked   []spec.Port    `json:"asked,omitempty" level:"10"`
-	Recall  string         `json:"recall,omitempty" level:"21"`
+	Task     spec.Task      `json:"task"`
+	Seq      uint64         `json:"seq"`
+	Rev      uint64         `json:"rev,omitempty"`
+	Started  int64          `json:"started,omitempty"`
+	Ended    int64          `json:"ended,omitempty"`
+	Was      spec.TaskState `json:"was"`
+	Volumes  taskVolumes    `json:"volumes,omitzero" level:"8"`
+	Asked    []spec.Port    `json:"asked,omitempty" level:"10"`
+	Recall   string         `json:"recall,omitempty" level:"21"`
+	EndedFor string         `json:"ended_for,omitempty" level:"30"`
 }
 
 // Snapshot returns the whole state. States that the same log led to give the
@@ -129,7 +131,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	out.Addresses, out.Users, out.Audit = s.addresses, s.Users(), s.audit.snapshot()
 	out.Leases, out.Requests = s.writers.leases, s.requests.snapshot()
 	out.Fetches, out.Variants = s.fetches.snapshot(), s.variants.snapshot()
-	out.Deploys, out.Notices = s.deploys.snapshot(), s.notices
+	out.Deploys, out.Histories, out.Notices = s.deploys.snapshot(), s.histories.snapshot(), s.notices
 	b, err := json.Marshal(out)
 	parts := [][]byte{b}
 	if err == nil {
@@ -141,7 +143,7 @@ func (s *State) SnapshotParts() ([][]byte, error) {
 	if err == nil {
 		tasks := slices.SortedFunc(maps.Values(s.tasks), func(a, b *task) int { return cmp.Compare(a.seq, b.seq) })
 		parts, err = fillList(parts, "tasks", tasks, func(t *task) any {
-			return &taskSnapshot{t.whole(), t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked, t.recall}
+			return &taskSnapshot{t.whole(), t.seq, t.rev, t.started, t.ended, t.was, t.volumes, t.asked, t.recall, t.endedFor}
 		})
 	}
 	if err != nil {

@@ -29,6 +29,7 @@ type State struct {
 	fetches    fetches
 	variants   variants
 	deploys    Deploys
+	histories  Histories
 	writers    writers
 	outside    outside
 	lans       lans
@@ -126,6 +127,8 @@ type task struct {
 	volumes taskVolumes
 	asked   []spec.Port // Ports as they were asked for, if some have no number
 	recall  string      // why it was taken off its node; empty: it wasn't
+	// endedFor says why the managers have ended it.
+	endedFor string
 }
 
 type node struct {
@@ -158,6 +161,8 @@ type Result struct {
 	Address *spec.Address
 	User    *spec.User
 	Note    string // see Request
+	Deploy  int    // of ChangeHistory: the number of the new record
+	Stale   bool   // of ChangeHistory: another deploy has changed the stack since its Version
 	Applied int    // of Schedule: operations carried out
 	Skipped int    // of Schedule: operations whose precondition no longer held
 }
@@ -175,7 +180,7 @@ func New() *State {
 	}
 	s.volumes, s.users, s.certificates = volumes{newLedger(), s}, newUsers(s), newCertificates(s)
 	s.writers.env, s.fetches, s.variants = s, fetches{}, variants{}
-	s.deploys = Deploys{s, map[string]*deploy{}}
+	s.deploys, s.histories = Deploys{s, map[string]*deploy{}}, Histories{s, map[string]*History{}}
 	s.surroundings = newSurroundings(s)
 	s.lans = lans{s.networks, s.netNames, s.nodes, s.services, s, s.surroundings}
 	s.outside = outside{s, s.networks, map[string]*service{}}
@@ -527,7 +532,10 @@ func (s *State) Apply(index uint64, c Command) Result {
 		}
 	}
 	s.stir(c)
-	r := s.dispatch(c)
+	was, r := s.histories.before(c), Result{Err: s.histories.admit(c.Deploy)}
+	if r.Err == nil {
+		r = s.dispatch(c)
+	}
 	if r.Err == nil && r.Service != nil && c.Private != nil {
 		nameScopes{s}.hide(*c.Private, r.Service)
 	}
@@ -536,6 +544,9 @@ func (s *State) Apply(index uint64, c Command) Result {
 		s.requests.remember(c.Request.ID, index, s.withoutLogins(r))
 	}
 	s.deploys.follow(c, r)
+	if r.Err == nil {
+		s.histories.follow(c, was)
+	}
 	if r.Err == nil && c.releasesBlobs() {
 		s.sweepBlobs()
 	}
@@ -643,6 +654,8 @@ func (s *State) dispatch(c Command) Result {
 		return jobRuns{s}.step(s.services[c.StepJob.Service], c.StepJob)
 	case c.NoteDeploy != nil:
 		return Result{Err: s.deploys.note(c.NoteDeploy)}
+	case c.ChangeHistory != nil:
+		return s.histories.change(c.ChangeHistory)
 	case c.ForgetRequests != nil:
 		return s.requests.forget(c.ForgetRequests)
 	case c.EndLeases != nil:

@@ -252,10 +252,7 @@ func (p *planner) judge(sv *servicePlan) {
 		}
 	}
 	if tooMany(failed) {
-		state, what := u.paused()
-		if !u.st.Back() && u.FailureAction == spec.FailureRollback && v.Previous != nil {
-			state, what = spec.RollbackStarted, "update rolled back"
-		}
+		state, what := u.failed(v)
 		p.turn(sv, state, what+because(firstSlot, first, unplaced), first)
 		return
 	}
@@ -406,6 +403,8 @@ func (p *planner) replace(sv *servicePlan, sp *slotPlan) {
 			return
 		}
 		attempt, at, ok = p.restart(sv.v, sp.last)
+	} else if leave && sv.grownWhilePaused(sp.stale) {
+		return
 	} else if leave && p.serves(sp.stale) {
 		if !sv.mayBegin(sp) {
 			return

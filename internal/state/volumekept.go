@@ -169,41 +169,12 @@ func (s *State) keptVolumes() (all []keptVolume) {
 			all = append(all, v.storage.snapshot().Kept...)
 		}
 	}
-	for _, f := range s.deploys.all() {
-		for _, st := range f.Storage {
+	for _, h := range s.histories.byStack {
+		for _, st := range h.Storage {
 			all = append(all, st.Kept...)
 		}
 	}
 	return all
-}
-
-// withStorage adds to a record's storage that of the services with kept volumes which a deploy prunes.
-func (ds Deploys) withStorage(f FormerDeploy, pruned []string) map[string]storage {
-	out := maps.Clone(f.Storage)
-	for _, name := range pruned {
-		v := ds.env.serviceNamed(name)
-		if v == nil || !v.KeepsVolumes {
-			continue
-		}
-		st := storage{Kept: slices.Clone(v.storage.Kept)}
-		for i := range st.Kept {
-			st.Kept[i].Task = 0
-		}
-		if out == nil {
-			out = map[string]storage{}
-		}
-		out[name] = st
-	}
-	return out
-}
-
-// formerStorage returns the storage with which a new service begins: none, unless a stack's rollback brings it back.
-func (ds Deploys) formerStorage(sp spec.ServiceSpec) storage {
-	d := ds.byStack[sp.Labels[spec.LabelStack]]
-	if d == nil || d.Goal == nil {
-		return storage{}
-	}
-	return storage{Kept: slices.Clone(d.Goal.Storage[sp.Name].Kept)}
 }
 
 // keptWarnings names the volumes whose data a change takes from a service's replicas, by mounting something else there.

@@ -290,6 +290,30 @@ func (a *Server) ImageLoad(ctx context.Context, stream rpc.ClientStream[shoalv1.
 	return &shoalv1.ImageLoadResponse{Images: names}, nil
 }
 
+// ImageParts says which parts of images the node has.
+func (a *Server) ImageParts(ctx context.Context, req *shoalv1.ImagePartsRequest) (*shoalv1.ImagePartsResponse, error) {
+	images, err := a.imageStore()
+	if err != nil {
+		return nil, err
+	}
+	resp := &shoalv1.ImagePartsResponse{Parts: map[string]*shoalv1.ImagePartsResponse_Part{}}
+	s, can := images.(runtime.ImageParts)
+	if !can {
+		return resp, nil
+	}
+	parts, err := s.ImageParts(ctx, req.GetDigests())
+	if err == nil && req.GetImage() != "" {
+		resp.Digest, resp.Config, err = s.ImageDigests(ctx, req.GetImage())
+	}
+	if err != nil {
+		return nil, imageError(err)
+	}
+	for asked, p := range parts {
+		resp.Parts[asked] = &shoalv1.ImagePartsResponse_Part{Digest: p.Digest, Size: p.Size, Compressed: p.Compressed}
+	}
+	return resp, nil
+}
+
 // ImageSave writes an archive.
 func (a *Server) ImageSave(ctx context.Context, req *shoalv1.ImageSaveRequest, stream rpc.ServerStream[shoalv1.ImageSaveResponse]) error {
 	s, err := a.imageStore()

@@ -13,6 +13,8 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
+	"github.com/shoalnet/shoal/internal/model/logsearch"
+	"github.com/shoalnet/shoal/internal/node/apierr"
 	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -78,4 +80,16 @@ func unixNano(ns int64) time.Time {
 		return time.Time{}
 	}
 	return time.Unix(0, ns)
+}
+
+// ReadLogs streams the output that the node has of some services.
+func (a *Server) ReadLogs(ctx context.Context, r *shoalv1.ReadLogsRequest, stream rpc.ServerStream[shoalv1.ReadLogsResponse]) error {
+	if err := a.adopted(ctx); err != nil {
+		return err
+	}
+	pattern, err := logsearch.Compile(r.GetPattern())
+	if err != nil {
+		return apierr.Invalid("%s", err)
+	}
+	return a.cfg.Logs.Read(ctx, r, pattern, stream.Send)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/internal/diagnosis/findings"
 	"github.com/shoalnet/shoal/internal/feature/flows"
 	imagesnode "github.com/shoalnet/shoal/internal/feature/images/onnode"
+	"github.com/shoalnet/shoal/internal/feature/logs/logstore"
 	"github.com/shoalnet/shoal/internal/feature/trace"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/mover"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onnode/storage"
@@ -73,6 +74,7 @@ type Config struct {
 	Remover   *imagesnode.Remover // of Images; nil: the node is in no cluster
 	Volumes   *volume.Store       // may be nil
 	Mover     *mover.Mover
+	Logs      *logstore.Store
 
 	Kernel  *kernel.Reader
 	Tracer  trace.Walker // may be nil

@@ -50,6 +50,9 @@ func (r *runner) run(ctx context.Context, found *runtime.Status) {
 	if ctx.Err() != nil {
 		return
 	}
+	if t, _, found := r.Find(r.id); found && r.cfg.KeepOutput != nil {
+		r.cfg.KeepOutput(t)
+	}
 	if !r.insist(ctx, "task can't be removed; trying again", r.rt.Remove) {
 		return
 	}

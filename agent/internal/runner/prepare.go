@@ -85,7 +85,7 @@ func (r *runner) askedSpec(t spec.Task) (spec.TaskSpec, error) {
 // image.
 func (r *runner) create(ctx context.Context, t *spec.Task, shared *runner) (runtime.Sandbox, error) {
 	rt := runtime.Task{ID: t.ID, Name: t.Name, Netns: r.netns(*t), Spec: t.Spec, Executor: runtime.ExecutorOf(t.Spec),
-		Hostname: hostname(*t), Keep: t.Service == "" && !t.Spec.AutoRemove,
+		Hostname: hostname(*t), Keep: t.Service == "" && !t.Spec.AutoRemove, Replica: t.Service != "",
 		KeepsVolumes: t.KeepsVolumes, Inherited: t.Inherited}
 	rt.Rows, rt.Cols = terminalSize(*t)
 	err := r.fetch(ctx, &rt)

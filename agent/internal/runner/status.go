@@ -3,6 +3,7 @@ package runner
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -158,6 +159,19 @@ func (m *Tasks) Listeners(damage func(task string) *findings.Finding) []findings
 		}
 		if !t.Spec.Owner.Foreign() || x.Service != "" || len(x.Ports) > 0 { // else it is its owner's affair
 			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// Replicas returns the node's tasks that belong to services, also those that have ended.
+func (m *Tasks) Replicas() (out []spec.Task) {
+	m.mu.Lock()
+	ids := slices.Collect(maps.Keys(m.runners))
+	m.mu.Unlock()
+	for _, id := range ids {
+		if t, _, _ := m.Find(id); t.Service != "" {
+			out = append(out, t)
 		}
 	}
 	return out

@@ -78,10 +78,12 @@ type Node interface {
 
 // Config is what the tasks of a node run with.
 type Config struct {
-	Runtime  runtime.Runtime
-	DNS      NameServer
-	Instance string     // prefix of the names of namespaces
-	HostAddr netip.Addr // of this node, for host.shoal.internal
+	// KeepOutput takes the output of a task that is about to be removed. It may be nil.
+	KeepOutput func(spec.Task)
+	Runtime    runtime.Runtime
+	DNS        NameServer
+	Instance   string     // prefix of the names of namespaces
+	HostAddr   netip.Addr // of this node, for host.shoal.internal
 	// HostMoved is set if the node has had another HostAddr.
 	HostMoved bool
 	Search    func() []string // returns the node's search domains

@@ -79,7 +79,7 @@ func (x ChangesResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangesResponse_Kind.Descriptor instead.
 func (ChangesResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331, 0}
 }
 
 type Network struct {
@@ -4847,8 +4847,9 @@ type UpdateStatus struct {
 	StartedAtMs   int64                  `protobuf:"varint,2,opt,name=started_at_ms,json=startedAtMs,proto3" json:"started_at_ms,omitempty"`
 	CompletedAtMs int64                  `protobuf:"varint,3,opt,name=completed_at_ms,json=completedAtMs,proto3" json:"completed_at_ms,omitempty"`
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"` // number of the last task that was made before it; 0: not noted
-	Cause         *Cause                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`  // of the failed task that the message quotes
+	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`   // number of the last task that was made before it; 0: not noted
+	Cause         *Cause                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`    // of the failed task that the message quotes
+	Halted        bool                   `protobuf:"varint,7,opt,name=halted,proto3" json:"halted,omitempty"` // a user has paused it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4923,6 +4924,13 @@ func (x *UpdateStatus) GetCause() *Cause {
 		return x.Cause
 	}
 	return nil
+}
+
+func (x *UpdateStatus) GetHalted() bool {
+	if x != nil {
+		return x.Halted
+	}
+	return false
 }
 
 type VIPs struct {
@@ -5013,6 +5021,7 @@ type Service struct {
 	OverrunMs     int64    `protobuf:"varint,172,opt,name=overrun_ms,json=overrunMs,proto3" json:"overrun_ms,omitempty"`          // a time of the schedule that the present run has outlasted; 0: none
 	ScheduleZone  string   `protobuf:"bytes,173,opt,name=schedule_zone,json=scheduleZone,proto3" json:"schedule_zone,omitempty"`  // the time zone in force
 	KeepsVolumes  bool     `protobuf:"varint,200,opt,name=keeps_volumes,json=keepsVolumes,proto3" json:"keeps_volumes,omitempty"` // its replicas inherit volumes without names
+	Stopped       bool     `protobuf:"varint,175,opt,name=stopped,proto3" json:"stopped,omitempty"`                               // a user has stopped all its replicas
 	Restored      bool     `protobuf:"varint,174,opt,name=restored,proto3" json:"restored,omitempty"`                             // a rollback has restored this job, which has no run until it is changed or run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5275,6 +5284,13 @@ func (x *Service) GetScheduleZone() string {
 func (x *Service) GetKeepsVolumes() bool {
 	if x != nil {
 		return x.KeepsVolumes
+	}
+	return false
+}
+
+func (x *Service) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
 	}
 	return false
 }
@@ -6015,6 +6031,7 @@ type Task struct {
 	ByWorker       bool                   `protobuf:"varint,170,opt,name=by_worker,json=byWorker,proto3" json:"by_worker,omitempty"`                    // its worker has made it
 	KeepsVolumes   bool                   `protobuf:"varint,200,opt,name=keeps_volumes,json=keepsVolumes,proto3" json:"keeps_volumes,omitempty"`        // its volumes without names outlast it, for its successors
 	Inherited      []*Storage             `protobuf:"bytes,201,rep,name=inherited,proto3" json:"inherited,omitempty"`                                   // such volumes of earlier tasks
+	EndedFor       string                 `protobuf:"bytes,185,opt,name=ended_for,json=endedFor,proto3" json:"ended_for,omitempty"`                     // why the managers have ended it, like "replaced by an update"
 	Held           string                 `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`                                             // told by the leader: why the managers don't replace it yet, and when they will
 	AsksFirst      bool                   `protobuf:"varint,181,opt,name=asks_first,json=asksFirst,proto3" json:"asks_first,omitempty"`                 // its node starts the program only once the managers have stored the state starting
 	unknownFields  protoimpl.UnknownFields
@@ -6240,6 +6257,13 @@ func (x *Task) GetInherited() []*Storage {
 	return nil
 }
 
+func (x *Task) GetEndedFor() string {
+	if x != nil {
+		return x.EndedFor
+	}
+	return ""
+}
+
 func (x *Task) GetHeld() string {
 	if x != nil {
 		return x.Held
@@ -6366,6 +6390,8 @@ type NodeInfo struct {
 	ReplaceAfterMs   int64                  `protobuf:"varint,150,opt,name=replace_after_ms,json=replaceAfterMs,proto3" json:"replace_after_ms,omitempty"` // how long it may be down before its replicas start on other nodes
 	DiskFault        string                 `protobuf:"bytes,170,opt,name=disk_fault,json=diskFault,proto3" json:"disk_fault,omitempty"`                   // its disk stalls, is full or refuses writes; empty: it works
 	DiskFaultSinceMs int64                  `protobuf:"varint,171,opt,name=disk_fault_since_ms,json=diskFaultSinceMs,proto3" json:"disk_fault_since_ms,omitempty"`
+	ReservedNanoCpus int64                  `protobuf:"varint,180,opt,name=reserved_nano_cpus,json=reservedNanoCpus,proto3" json:"reserved_nano_cpus,omitempty"` // by its tasks; told by ListNodes
+	ReservedMemory   int64                  `protobuf:"varint,181,opt,name=reserved_memory,json=reservedMemory,proto3" json:"reserved_memory,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -6683,6 +6709,20 @@ func (x *NodeInfo) GetDiskFault() string {
 func (x *NodeInfo) GetDiskFaultSinceMs() int64 {
 	if x != nil {
 		return x.DiskFaultSinceMs
+	}
+	return 0
+}
+
+func (x *NodeInfo) GetReservedNanoCpus() int64 {
+	if x != nil {
+		return x.ReservedNanoCpus
+	}
+	return 0
+}
+
+func (x *NodeInfo) GetReservedMemory() int64 {
+	if x != nil {
+		return x.ReservedMemory
 	}
 	return 0
 }
@@ -12438,6 +12478,9 @@ type UpdateServiceRequest struct {
 	RoutesFrom    []string               `protobuf:"bytes,7,rep,name=routes_from,json=routesFrom,proto3" json:"routes_from,omitempty"` // services that lose the routes of spec in the same step
 	Run           bool                   `protobuf:"varint,170,opt,name=run,proto3" json:"run,omitempty"`                              // instead of all else: run the job now
 	Restore       bool                   `protobuf:"varint,171,opt,name=restore,proto3" json:"restore,omitempty"`                      // spec is a former one, so a job gets it without a run
+	Halt          bool                   `protobuf:"varint,172,opt,name=halt,proto3" json:"halt,omitempty"`                            // instead of all else: pause the update that is under way
+	Resume        bool                   `protobuf:"varint,173,opt,name=resume,proto3" json:"resume,omitempty"`                        // continue a paused update; with spec: whatever that changes
+	Stopped       *bool                  `protobuf:"varint,174,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`                // instead of all else: stop or start all replicas
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12545,6 +12588,27 @@ func (x *UpdateServiceRequest) GetRun() bool {
 func (x *UpdateServiceRequest) GetRestore() bool {
 	if x != nil {
 		return x.Restore
+	}
+	return false
+}
+
+func (x *UpdateServiceRequest) GetHalt() bool {
+	if x != nil {
+		return x.Halt
+	}
+	return false
+}
+
+func (x *UpdateServiceRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *UpdateServiceRequest) GetStopped() bool {
+	if x != nil && x.Stopped != nil {
+		return *x.Stopped
 	}
 	return false
 }
@@ -16257,6 +16321,8 @@ type Change struct {
 	UpdateService *ServiceSpec           `protobuf:"bytes,5,opt,name=update_service,json=updateService,proto3" json:"update_service,omitempty"` // the service of that name
 	RemoveService string                 `protobuf:"bytes,6,opt,name=remove_service,json=removeService,proto3" json:"remove_service,omitempty"` // ID or name
 	Canary        *CanaryRequest         `protobuf:"bytes,95,opt,name=canary,proto3" json:"canary,omitempty"`                                   // with update_service
+	Request       *UpdateServiceRequest  `protobuf:"bytes,7,opt,name=request,proto3" json:"request,omitempty"`                                  // as for UpdateService
+	UpdateNode    *UpdateNodeRequest     `protobuf:"bytes,8,opt,name=update_node,json=updateNode,proto3" json:"update_node,omitempty"`          // only its availability
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16340,6 +16406,20 @@ func (x *Change) GetCanary() *CanaryRequest {
 	return nil
 }
 
+func (x *Change) GetRequest() *UpdateServiceRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Change) GetUpdateNode() *UpdateNodeRequest {
+	if x != nil {
+		return x.UpdateNode
+	}
+	return nil
+}
+
 // DeployNeed is an entry of depends_on.
 type DeployNeed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -16402,17 +16482,20 @@ func (x *DeployNeed) GetCondition() string {
 }
 
 type NoteDeployRequest struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Stack    string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	Step     string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"` // begin: before the first change; end: it has succeeded; forget: the stack is removed
-	Rollback bool                   `protobuf:"varint,3,opt,name=rollback,proto3" json:"rollback,omitempty"`
-	// The other fields go with begin.
-	Version       uint64        `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`  // of a rollback: ShowFormerDeployResponse.version
-	Services      []string      `protobuf:"bytes,5,rep,name=services,proto3" json:"services,omitempty"` // names of those that will be created or updated
-	Pruned        []string      `protobuf:"bytes,6,rep,name=pruned,proto3" json:"pruned,omitempty"`
-	Secrets       []string      `protobuf:"bytes,7,rep,name=secrets,proto3" json:"secrets,omitempty"` // names of those that will be updated
-	Configs       []string      `protobuf:"bytes,8,rep,name=configs,proto3" json:"configs,omitempty"`
-	Needs         []*DeployNeed `protobuf:"bytes,9,rep,name=needs,proto3" json:"needs,omitempty"` // those of a service come before those on it
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Stack string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
+	Step  string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"` // open: before the first change; close: after the last; forget: the stack is removed
+	// With open.
+	Rollback bool          `protobuf:"varint,3,opt,name=rollback,proto3" json:"rollback,omitempty"`
+	Version  uint64        `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"` // of the history, before the plan was made
+	Needs    []*DeployNeed `protobuf:"bytes,9,rep,name=needs,proto3" json:"needs,omitempty"`      // those of a service come before those on it
+	To       int32         `protobuf:"varint,10,opt,name=to,proto3" json:"to,omitempty"`          // of a rollback: as in ShowFormerDeployRequest
+	Idle     bool          `protobuf:"varint,11,opt,name=idle,proto3" json:"idle,omitempty"`      // the plan changes nothing, so the deploy is recorded only if the last one hasn't succeeded
+	// With close.
+	Number        int32  `protobuf:"varint,12,opt,name=number,proto3" json:"number,omitempty"`
+	Outcome       string `protobuf:"bytes,13,opt,name=outcome,proto3" json:"outcome,omitempty"` // succeeded, failed, or detached: all changes are made, and the managers judge them
+	Reason        string `protobuf:"bytes,14,opt,name=reason,proto3" json:"reason,omitempty"`   // of a failure
+	Made          bool   `protobuf:"varint,15,opt,name=made,proto3" json:"made,omitempty"`      // it has made all its changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16475,34 +16558,6 @@ func (x *NoteDeployRequest) GetVersion() uint64 {
 	return 0
 }
 
-func (x *NoteDeployRequest) GetServices() []string {
-	if x != nil {
-		return x.Services
-	}
-	return nil
-}
-
-func (x *NoteDeployRequest) GetPruned() []string {
-	if x != nil {
-		return x.Pruned
-	}
-	return nil
-}
-
-func (x *NoteDeployRequest) GetSecrets() []string {
-	if x != nil {
-		return x.Secrets
-	}
-	return nil
-}
-
-func (x *NoteDeployRequest) GetConfigs() []string {
-	if x != nil {
-		return x.Configs
-	}
-	return nil
-}
-
 func (x *NoteDeployRequest) GetNeeds() []*DeployNeed {
 	if x != nil {
 		return x.Needs
@@ -16510,9 +16565,53 @@ func (x *NoteDeployRequest) GetNeeds() []*DeployNeed {
 	return nil
 }
 
+func (x *NoteDeployRequest) GetTo() int32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *NoteDeployRequest) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
+func (x *NoteDeployRequest) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *NoteDeployRequest) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *NoteDeployRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *NoteDeployRequest) GetMade() bool {
+	if x != nil {
+		return x.Made
+	}
+	return false
+}
+
 type NoteDeployResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Warning       string                 `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"` // why the change can't be rolled back
+	Number        int32                  `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`  // 0: it isn't recorded. Its changes carry the header "Shoal-Deploy: STACK/NUMBER"
+	Stale         bool                   `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`    // another deploy has changed the stack since the plan was made
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16554,16 +16653,276 @@ func (x *NoteDeployResponse) GetWarning() string {
 	return ""
 }
 
+func (x *NoteDeployResponse) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *NoteDeployResponse) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
+type ListDeploysRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stack         string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
+	Last          bool                   `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"` // only the last one, without its lists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeploysRequest) Reset() {
+	*x = ListDeploysRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeploysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeploysRequest) ProtoMessage() {}
+
+func (x *ListDeploysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeploysRequest.ProtoReflect.Descriptor instead.
+func (*ListDeploysRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+}
+
+func (x *ListDeploysRequest) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *ListDeploysRequest) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+type ListDeploysResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stack         string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Deploys       []*Deploy              `protobuf:"bytes,3,rep,name=deploys,proto3" json:"deploys,omitempty"`   // oldest first
+	Networks      []string               `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"` // IDs of those that their services are on
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeploysResponse) Reset() {
+	*x = ListDeploysResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeploysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeploysResponse) ProtoMessage() {}
+
+func (x *ListDeploysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeploysResponse.ProtoReflect.Descriptor instead.
+func (*ListDeploysResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+}
+
+func (x *ListDeploysResponse) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *ListDeploysResponse) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *ListDeploysResponse) GetDeploys() []*Deploy {
+	if x != nil {
+		return x.Deploys
+	}
+	return nil
+}
+
+func (x *ListDeploysResponse) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+// Deploy is one record of a stack's history.
+type Deploy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        int32                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"` // deploy, rollback, or found: what ran when the history began
+	To            int32                  `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`    // the deploy that a rollback has returned to
+	Author        string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
+	BeganMs       int64                  `protobuf:"varint,5,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"`
+	EndedMs       int64                  `protobuf:"varint,6,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
+	Outcome       string                 `protobuf:"bytes,7,opt,name=outcome,proto3" json:"outcome,omitempty"` // running, succeeded, failed or superseded
+	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	Recovered     bool                   `protobuf:"varint,9,opt,name=recovered,proto3" json:"recovered,omitempty"`                                                                     // it hasn't succeeded, but has run well later
+	Changed       []string               `protobuf:"bytes,10,rep,name=changed,proto3" json:"changed,omitempty"`                                                                         // names of services, secrets and configs
+	Images        map[string]string      `protobuf:"bytes,11,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of all services, by name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deploy) Reset() {
+	*x = Deploy{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deploy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deploy) ProtoMessage() {}
+
+func (x *Deploy) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
+func (*Deploy) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+}
+
+func (x *Deploy) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Deploy) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Deploy) GetTo() int32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *Deploy) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *Deploy) GetBeganMs() int64 {
+	if x != nil {
+		return x.BeganMs
+	}
+	return 0
+}
+
+func (x *Deploy) GetEndedMs() int64 {
+	if x != nil {
+		return x.EndedMs
+	}
+	return 0
+}
+
+func (x *Deploy) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *Deploy) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Deploy) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
+}
+
+func (x *Deploy) GetChanged() []string {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *Deploy) GetImages() map[string]string {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
 type ShowFormerDeployRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stack         string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
+	To            int32                  `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"` // a deploy's number; 0: the last one that ran well
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShowFormerDeployRequest) Reset() {
 	*x = ShowFormerDeployRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16575,7 +16934,7 @@ func (x *ShowFormerDeployRequest) String() string {
 func (*ShowFormerDeployRequest) ProtoMessage() {}
 
 func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[232]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16588,7 +16947,7 @@ func (x *ShowFormerDeployRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployRequest.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{232}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ShowFormerDeployRequest) GetStack() string {
@@ -16598,23 +16957,31 @@ func (x *ShowFormerDeployRequest) GetStack() string {
 	return ""
 }
 
+func (x *ShowFormerDeployRequest) GetTo() int32 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
 type ShowFormerDeployResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stack         string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
 	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	UntilMs       int64                  `protobuf:"varint,3,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // when the change began that a rollback undoes
-	Services      []*ServiceSpec         `protobuf:"bytes,4,rep,name=services,proto3" json:"services,omitempty"`               // those that were updated or pruned, as they were before
-	Added         []string               `protobuf:"bytes,5,rep,name=added,proto3" json:"added,omitempty"`                     // names of the services that were created
+	UntilMs       int64                  `protobuf:"varint,3,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // when the first change began that a rollback undoes
+	Services      []*ServiceSpec         `protobuf:"bytes,4,rep,name=services,proto3" json:"services,omitempty"`               // those that it restores
+	Added         []string               `protobuf:"bytes,5,rep,name=added,proto3" json:"added,omitempty"`                     // names of the services that it removes
 	Blobs         []*Blob                `protobuf:"bytes,6,rep,name=blobs,proto3" json:"blobs,omitempty"`                     // the former versions, without data; without an ID if that version was removed
 	Needs         []*DeployNeed          `protobuf:"bytes,7,rep,name=needs,proto3" json:"needs,omitempty"`
 	LostNetworks  []string               `protobuf:"bytes,8,rep,name=lost_networks,json=lostNetworks,proto3" json:"lost_networks,omitempty"` // names of networks of the services that no longer exist
+	Deploy        *Deploy                `protobuf:"bytes,9,opt,name=deploy,proto3" json:"deploy,omitempty"`                                 // the one that it returns to
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShowFormerDeployResponse) Reset() {
 	*x = ShowFormerDeployResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16626,7 +16993,7 @@ func (x *ShowFormerDeployResponse) String() string {
 func (*ShowFormerDeployResponse) ProtoMessage() {}
 
 func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[233]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16639,7 +17006,7 @@ func (x *ShowFormerDeployResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowFormerDeployResponse.ProtoReflect.Descriptor instead.
 func (*ShowFormerDeployResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{233}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *ShowFormerDeployResponse) GetStack() string {
@@ -16698,18 +17065,26 @@ func (x *ShowFormerDeployResponse) GetLostNetworks() []string {
 	return nil
 }
 
+func (x *ShowFormerDeployResponse) GetDeploy() *Deploy {
+	if x != nil {
+		return x.Deploy
+	}
+	return nil
+}
+
 // CheckChangesRequest lists changes in the order in which they would be made. Each is judged after
 // the accepted ones before it, as if the tasks of removed services had ended.
 type CheckChangesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changes       []*Change              `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	Effects       bool                   `protobuf:"varint,2,opt,name=effects,proto3" json:"effects,omitempty"` // also say what the scheduler makes of each request and update_node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckChangesRequest) Reset() {
 	*x = CheckChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16721,7 +17096,7 @@ func (x *CheckChangesRequest) String() string {
 func (*CheckChangesRequest) ProtoMessage() {}
 
 func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[234]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16734,12 +17109,122 @@ func (x *CheckChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesRequest.ProtoReflect.Descriptor instead.
 func (*CheckChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{234}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *CheckChangesRequest) GetChanges() []*Change {
 	if x != nil {
 		return x.Changes
+	}
+	return nil
+}
+
+func (x *CheckChangesRequest) GetEffects() bool {
+	if x != nil {
+		return x.Effects
+	}
+	return false
+}
+
+// Effects is what the scheduler does after a change.
+type Effects struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of a service.
+	Starts   int32         `protobuf:"varint,1,opt,name=starts,proto3" json:"starts,omitempty"` // replicas, or the tasks of a job's run
+	Stops    int32         `protobuf:"varint,2,opt,name=stops,proto3" json:"stops,omitempty"`
+	Replaces int32         `protobuf:"varint,3,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Left     int32         `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"`                  // replicas that it has afterwards
+	Paused   bool          `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`              // its update stays paused
+	Policy   *UpdateConfig `protobuf:"bytes,6,opt,name=policy,proto3" json:"policy,omitempty"`               // by which replicas are replaced
+	NoNode   string        `protobuf:"bytes,7,opt,name=no_node,json=noNode,proto3" json:"no_node,omitempty"` // why a new replica finds no node
+	// Of a node, by the tasks' IDs: moves, stays, ends (a job's task), stops, or stuck: REASON.
+	Tasks         map[string]string `protobuf:"bytes,8,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Effects) Reset() {
+	*x = Effects{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Effects) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Effects) ProtoMessage() {}
+
+func (x *Effects) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Effects.ProtoReflect.Descriptor instead.
+func (*Effects) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+}
+
+func (x *Effects) GetStarts() int32 {
+	if x != nil {
+		return x.Starts
+	}
+	return 0
+}
+
+func (x *Effects) GetStops() int32 {
+	if x != nil {
+		return x.Stops
+	}
+	return 0
+}
+
+func (x *Effects) GetReplaces() int32 {
+	if x != nil {
+		return x.Replaces
+	}
+	return 0
+}
+
+func (x *Effects) GetLeft() int32 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
+func (x *Effects) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *Effects) GetPolicy() *UpdateConfig {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *Effects) GetNoNode() string {
+	if x != nil {
+		return x.NoNode
+	}
+	return ""
+}
+
+func (x *Effects) GetTasks() map[string]string {
+	if x != nil {
+		return x.Tasks
 	}
 	return nil
 }
@@ -16753,7 +17238,7 @@ type CheckChangesResponse struct {
 
 func (x *CheckChangesResponse) Reset() {
 	*x = CheckChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16765,7 +17250,7 @@ func (x *CheckChangesResponse) String() string {
 func (*CheckChangesResponse) ProtoMessage() {}
 
 func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[235]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16778,7 +17263,7 @@ func (x *CheckChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *CheckChangesResponse) GetResults() []*CheckChangesResponse_Result {
@@ -16801,7 +17286,7 @@ type AssignmentsRequest struct {
 
 func (x *AssignmentsRequest) Reset() {
 	*x = AssignmentsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16813,7 +17298,7 @@ func (x *AssignmentsRequest) String() string {
 func (*AssignmentsRequest) ProtoMessage() {}
 
 func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[236]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16826,7 +17311,7 @@ func (x *AssignmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsRequest.ProtoReflect.Descriptor instead.
 func (*AssignmentsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{236}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *AssignmentsRequest) GetNode() string {
@@ -16898,7 +17383,7 @@ type AssignmentsResponse struct {
 
 func (x *AssignmentsResponse) Reset() {
 	*x = AssignmentsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16910,7 +17395,7 @@ func (x *AssignmentsResponse) String() string {
 func (*AssignmentsResponse) ProtoMessage() {}
 
 func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[237]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16923,7 +17408,7 @@ func (x *AssignmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *AssignmentsResponse) GetIndex() uint64 {
@@ -17065,7 +17550,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17077,7 +17562,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[238]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17090,7 +17575,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{238}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *Trust) GetRoots() [][]byte {
@@ -17132,7 +17617,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17144,7 +17629,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[239]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17157,7 +17642,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *GossipKey) GetGeneration() uint64 {
@@ -17251,7 +17736,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17263,7 +17748,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[240]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17276,7 +17761,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ReportRequest) GetNode() string {
@@ -17634,7 +18119,7 @@ type HeldImage struct {
 
 func (x *HeldImage) Reset() {
 	*x = HeldImage{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17646,7 +18131,7 @@ func (x *HeldImage) String() string {
 func (*HeldImage) ProtoMessage() {}
 
 func (x *HeldImage) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[241]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17659,7 +18144,7 @@ func (x *HeldImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldImage.ProtoReflect.Descriptor instead.
 func (*HeldImage) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *HeldImage) GetName() string {
@@ -17694,13 +18179,14 @@ type ReportResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	WantImages    bool                   `protobuf:"varint,1,opt,name=want_images,json=wantImages,proto3" json:"want_images,omitempty"`       // the next report is to have the list of images
 	VolumesIndex  uint64                 `protobuf:"varint,2,opt,name=volumes_index,json=volumesIndex,proto3" json:"volumes_index,omitempty"` // see SyncVolumesResponse.changed; 0: the managers don't keep track of volumes
+	Updating      []string               `protobuf:"bytes,3,rep,name=updating,proto3" json:"updating,omitempty"`                              // IDs of the services with routes that are being updated: reports are to have their counts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17712,7 +18198,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[242]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17725,7 +18211,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{242}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *ReportResponse) GetWantImages() bool {
@@ -17742,6 +18228,13 @@ func (x *ReportResponse) GetVolumesIndex() uint64 {
 	return 0
 }
 
+func (x *ReportResponse) GetUpdating() []string {
+	if x != nil {
+		return x.Updating
+	}
+	return nil
+}
+
 type CheckEndpointsRequest struct {
 	state         protoimpl.MessageState         `protogen:"open.v1"`
 	Node          string                         `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // ID, the caller's own
@@ -17752,7 +18245,7 @@ type CheckEndpointsRequest struct {
 
 func (x *CheckEndpointsRequest) Reset() {
 	*x = CheckEndpointsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17764,7 +18257,7 @@ func (x *CheckEndpointsRequest) String() string {
 func (*CheckEndpointsRequest) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[243]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17777,7 +18270,7 @@ func (x *CheckEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *CheckEndpointsRequest) GetNode() string {
@@ -17803,7 +18296,7 @@ type CheckEndpointsResponse struct {
 
 func (x *CheckEndpointsResponse) Reset() {
 	*x = CheckEndpointsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17815,7 +18308,7 @@ func (x *CheckEndpointsResponse) String() string {
 func (*CheckEndpointsResponse) ProtoMessage() {}
 
 func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[244]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17828,7 +18321,7 @@ func (x *CheckEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *CheckEndpointsResponse) GetWrong() []uint32 {
@@ -17855,7 +18348,7 @@ type ImageNeed struct {
 
 func (x *ImageNeed) Reset() {
 	*x = ImageNeed{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17867,7 +18360,7 @@ func (x *ImageNeed) String() string {
 func (*ImageNeed) ProtoMessage() {}
 
 func (x *ImageNeed) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[245]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17880,7 +18373,7 @@ func (x *ImageNeed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageNeed.ProtoReflect.Descriptor instead.
 func (*ImageNeed) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{245}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *ImageNeed) GetKey() string {
@@ -17942,7 +18435,7 @@ type CheckImagesRequest struct {
 
 func (x *CheckImagesRequest) Reset() {
 	*x = CheckImagesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17954,7 +18447,7 @@ func (x *CheckImagesRequest) String() string {
 func (*CheckImagesRequest) ProtoMessage() {}
 
 func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[246]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17967,7 +18460,7 @@ func (x *CheckImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesRequest.ProtoReflect.Descriptor instead.
 func (*CheckImagesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{246}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *CheckImagesRequest) GetNode() string {
@@ -17993,7 +18486,7 @@ type CheckImagesResponse struct {
 
 func (x *CheckImagesResponse) Reset() {
 	*x = CheckImagesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18005,7 +18498,7 @@ func (x *CheckImagesResponse) String() string {
 func (*CheckImagesResponse) ProtoMessage() {}
 
 func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[247]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18018,7 +18511,7 @@ func (x *CheckImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckImagesResponse.ProtoReflect.Descriptor instead.
 func (*CheckImagesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *CheckImagesResponse) GetNeeds() []*ImageNeed {
@@ -18036,7 +18529,7 @@ type ListImageNeedsRequest struct {
 
 func (x *ListImageNeedsRequest) Reset() {
 	*x = ListImageNeedsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18048,7 +18541,7 @@ func (x *ListImageNeedsRequest) String() string {
 func (*ListImageNeedsRequest) ProtoMessage() {}
 
 func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[248]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18061,7 +18554,7 @@ func (x *ListImageNeedsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsRequest.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{248}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
 }
 
 type ListImageNeedsResponse struct {
@@ -18073,7 +18566,7 @@ type ListImageNeedsResponse struct {
 
 func (x *ListImageNeedsResponse) Reset() {
 	*x = ListImageNeedsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18085,7 +18578,7 @@ func (x *ListImageNeedsResponse) String() string {
 func (*ListImageNeedsResponse) ProtoMessage() {}
 
 func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[249]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18098,7 +18591,7 @@ func (x *ListImageNeedsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImageNeedsResponse.ProtoReflect.Descriptor instead.
 func (*ListImageNeedsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{249}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *ListImageNeedsResponse) GetNeeds() []*ImageNeed {
@@ -18120,7 +18613,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18132,7 +18625,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[250]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18145,7 +18638,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{250}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *FindImageRequest) GetNode() string {
@@ -18185,7 +18678,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18197,7 +18690,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[251]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18210,7 +18703,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{251}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *FindImageResponse) GetDigest() string {
@@ -18284,7 +18777,7 @@ type VolumeCopy struct {
 
 func (x *VolumeCopy) Reset() {
 	*x = VolumeCopy{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18296,7 +18789,7 @@ func (x *VolumeCopy) String() string {
 func (*VolumeCopy) ProtoMessage() {}
 
 func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[252]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18309,7 +18802,7 @@ func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
 func (*VolumeCopy) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{252}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *VolumeCopy) GetName() string {
@@ -18431,7 +18924,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18443,7 +18936,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[253]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18456,7 +18949,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{253}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -18613,7 +19106,7 @@ type Standby struct {
 
 func (x *Standby) Reset() {
 	*x = Standby{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18625,7 +19118,7 @@ func (x *Standby) String() string {
 func (*Standby) ProtoMessage() {}
 
 func (x *Standby) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[254]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18638,7 +19131,7 @@ func (x *Standby) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standby.ProtoReflect.Descriptor instead.
 func (*Standby) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{254}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *Standby) GetId() string {
@@ -18744,7 +19237,7 @@ type StandbyReport struct {
 
 func (x *StandbyReport) Reset() {
 	*x = StandbyReport{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18756,7 +19249,7 @@ func (x *StandbyReport) String() string {
 func (*StandbyReport) ProtoMessage() {}
 
 func (x *StandbyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[255]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18769,7 +19262,7 @@ func (x *StandbyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyReport.ProtoReflect.Descriptor instead.
 func (*StandbyReport) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{255}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *StandbyReport) GetId() string {
@@ -18858,7 +19351,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18870,7 +19363,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[256]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18883,7 +19376,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{256}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *BackupStatus) GetVolume() string {
@@ -18944,7 +19437,7 @@ type SetManagersBackupRequest struct {
 
 func (x *SetManagersBackupRequest) Reset() {
 	*x = SetManagersBackupRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18956,7 +19449,7 @@ func (x *SetManagersBackupRequest) String() string {
 func (*SetManagersBackupRequest) ProtoMessage() {}
 
 func (x *SetManagersBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[257]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18969,7 +19462,7 @@ func (x *SetManagersBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetManagersBackupRequest.ProtoReflect.Descriptor instead.
 func (*SetManagersBackupRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{257}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *SetManagersBackupRequest) GetBackup() *Backup {
@@ -18987,7 +19480,7 @@ type SetManagersBackupResponse struct {
 
 func (x *SetManagersBackupResponse) Reset() {
 	*x = SetManagersBackupResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18999,7 +19492,7 @@ func (x *SetManagersBackupResponse) String() string {
 func (*SetManagersBackupResponse) ProtoMessage() {}
 
 func (x *SetManagersBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[258]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19012,7 +19505,7 @@ func (x *SetManagersBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetManagersBackupResponse.ProtoReflect.Descriptor instead.
 func (*SetManagersBackupResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{258}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
 }
 
 type RunBackupRequest struct {
@@ -19024,7 +19517,7 @@ type RunBackupRequest struct {
 
 func (x *RunBackupRequest) Reset() {
 	*x = RunBackupRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19036,7 +19529,7 @@ func (x *RunBackupRequest) String() string {
 func (*RunBackupRequest) ProtoMessage() {}
 
 func (x *RunBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[259]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19049,7 +19542,7 @@ func (x *RunBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBackupRequest.ProtoReflect.Descriptor instead.
 func (*RunBackupRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{259}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *RunBackupRequest) GetVolume() string {
@@ -19068,7 +19561,7 @@ type RunBackupResponse struct {
 
 func (x *RunBackupResponse) Reset() {
 	*x = RunBackupResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19080,7 +19573,7 @@ func (x *RunBackupResponse) String() string {
 func (*RunBackupResponse) ProtoMessage() {}
 
 func (x *RunBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[260]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19093,7 +19586,7 @@ func (x *RunBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBackupResponse.ProtoReflect.Descriptor instead.
 func (*RunBackupResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{260}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *RunBackupResponse) GetAsked() int32 {
@@ -19113,7 +19606,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19125,7 +19618,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[261]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19138,7 +19631,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{261}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *ListBackupsRequest) GetVolume() string {
@@ -19164,7 +19657,7 @@ type ListBackupsResponse struct {
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19176,7 +19669,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[262]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19189,7 +19682,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{262}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ListBackupsResponse) GetBackups() []*SavedBackup {
@@ -19211,7 +19704,7 @@ type SavedBackup struct {
 
 func (x *SavedBackup) Reset() {
 	*x = SavedBackup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19223,7 +19716,7 @@ func (x *SavedBackup) String() string {
 func (*SavedBackup) ProtoMessage() {}
 
 func (x *SavedBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[263]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19236,7 +19729,7 @@ func (x *SavedBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedBackup.ProtoReflect.Descriptor instead.
 func (*SavedBackup) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{263}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *SavedBackup) GetId() string {
@@ -19273,7 +19766,7 @@ type RestoreBackupRequest struct {
 
 func (x *RestoreBackupRequest) Reset() {
 	*x = RestoreBackupRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19285,7 +19778,7 @@ func (x *RestoreBackupRequest) String() string {
 func (*RestoreBackupRequest) ProtoMessage() {}
 
 func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[264]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19298,7 +19791,7 @@ func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackupRequest.ProtoReflect.Descriptor instead.
 func (*RestoreBackupRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{264}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *RestoreBackupRequest) GetVolume() string {
@@ -19345,7 +19838,7 @@ type RestoreBackupResponse struct {
 
 func (x *RestoreBackupResponse) Reset() {
 	*x = RestoreBackupResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19357,7 +19850,7 @@ func (x *RestoreBackupResponse) String() string {
 func (*RestoreBackupResponse) ProtoMessage() {}
 
 func (x *RestoreBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[265]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19370,7 +19863,7 @@ func (x *RestoreBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackupResponse.ProtoReflect.Descriptor instead.
 func (*RestoreBackupResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{265}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *RestoreBackupResponse) GetRestored() *SavedBackup {
@@ -19402,7 +19895,7 @@ type VolumeWarning struct {
 
 func (x *VolumeWarning) Reset() {
 	*x = VolumeWarning{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19414,7 +19907,7 @@ func (x *VolumeWarning) String() string {
 func (*VolumeWarning) ProtoMessage() {}
 
 func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[266]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19427,7 +19920,7 @@ func (x *VolumeWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeWarning.ProtoReflect.Descriptor instead.
 func (*VolumeWarning) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{266}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *VolumeWarning) GetKind() string {
@@ -19490,7 +19983,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19502,7 +19995,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[267]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19515,7 +20008,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{267}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *ListVolumesRequest) GetCopies() bool {
@@ -19555,7 +20048,7 @@ type ListVolumesResponse struct {
 
 func (x *ListVolumesResponse) Reset() {
 	*x = ListVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19567,7 +20060,7 @@ func (x *ListVolumesResponse) String() string {
 func (*ListVolumesResponse) ProtoMessage() {}
 
 func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[268]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19580,7 +20073,7 @@ func (x *ListVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *ListVolumesResponse) GetCopies() []*VolumeCopy {
@@ -19654,7 +20147,7 @@ type MoveVolumeRequest struct {
 
 func (x *MoveVolumeRequest) Reset() {
 	*x = MoveVolumeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19666,7 +20159,7 @@ func (x *MoveVolumeRequest) String() string {
 func (*MoveVolumeRequest) ProtoMessage() {}
 
 func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[269]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19679,7 +20172,7 @@ func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{269}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *MoveVolumeRequest) GetId() string {
@@ -19740,7 +20233,7 @@ type MoveVolumeResponse struct {
 
 func (x *MoveVolumeResponse) Reset() {
 	*x = MoveVolumeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19752,7 +20245,7 @@ func (x *MoveVolumeResponse) String() string {
 func (*MoveVolumeResponse) ProtoMessage() {}
 
 func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[270]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19765,7 +20258,7 @@ func (x *MoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{270}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *MoveVolumeResponse) GetMove() *VolumeMove {
@@ -19793,7 +20286,7 @@ type SyncVolumesRequest struct {
 
 func (x *SyncVolumesRequest) Reset() {
 	*x = SyncVolumesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19805,7 +20298,7 @@ func (x *SyncVolumesRequest) String() string {
 func (*SyncVolumesRequest) ProtoMessage() {}
 
 func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[271]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19818,7 +20311,7 @@ func (x *SyncVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *SyncVolumesRequest) GetNode() string {
@@ -19910,7 +20403,7 @@ type SyncVolumesResponse struct {
 
 func (x *SyncVolumesResponse) Reset() {
 	*x = SyncVolumesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19922,7 +20415,7 @@ func (x *SyncVolumesResponse) String() string {
 func (*SyncVolumesResponse) ProtoMessage() {}
 
 func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[272]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19935,7 +20428,7 @@ func (x *SyncVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *SyncVolumesResponse) GetIndex() uint64 {
@@ -20024,7 +20517,7 @@ type RequestsRequest struct {
 
 func (x *RequestsRequest) Reset() {
 	*x = RequestsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20036,7 +20529,7 @@ func (x *RequestsRequest) String() string {
 func (*RequestsRequest) ProtoMessage() {}
 
 func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[273]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20049,7 +20542,7 @@ func (x *RequestsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsRequest.ProtoReflect.Descriptor instead.
 func (*RequestsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{273}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *RequestsRequest) GetService() string {
@@ -20068,7 +20561,7 @@ type RequestsResponse struct {
 
 func (x *RequestsResponse) Reset() {
 	*x = RequestsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20080,7 +20573,7 @@ func (x *RequestsResponse) String() string {
 func (*RequestsResponse) ProtoMessage() {}
 
 func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[274]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20093,7 +20586,7 @@ func (x *RequestsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse.ProtoReflect.Descriptor instead.
 func (*RequestsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *RequestsResponse) GetMinutes() []*RequestsResponse_Minute {
@@ -20112,7 +20605,7 @@ type RouteStatsRequest struct {
 
 func (x *RouteStatsRequest) Reset() {
 	*x = RouteStatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20124,7 +20617,7 @@ func (x *RouteStatsRequest) String() string {
 func (*RouteStatsRequest) ProtoMessage() {}
 
 func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[275]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20137,7 +20630,7 @@ func (x *RouteStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsRequest.ProtoReflect.Descriptor instead.
 func (*RouteStatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *RouteStatsRequest) GetService() string {
@@ -20160,7 +20653,7 @@ type RouteStatsResponse struct {
 
 func (x *RouteStatsResponse) Reset() {
 	*x = RouteStatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20172,7 +20665,7 @@ func (x *RouteStatsResponse) String() string {
 func (*RouteStatsResponse) ProtoMessage() {}
 
 func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[276]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20185,7 +20678,7 @@ func (x *RouteStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *RouteStatsResponse) GetRoutes() []*RouteStatsResponse_Route {
@@ -20224,7 +20717,7 @@ type FlowsRequest struct {
 
 func (x *FlowsRequest) Reset() {
 	*x = FlowsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20236,7 +20729,7 @@ func (x *FlowsRequest) String() string {
 func (*FlowsRequest) ProtoMessage() {}
 
 func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[277]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20249,7 +20742,7 @@ func (x *FlowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsRequest.ProtoReflect.Descriptor instead.
 func (*FlowsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{277}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
 }
 
 type FlowsResponse struct {
@@ -20263,7 +20756,7 @@ type FlowsResponse struct {
 
 func (x *FlowsResponse) Reset() {
 	*x = FlowsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20275,7 +20768,7 @@ func (x *FlowsResponse) String() string {
 func (*FlowsResponse) ProtoMessage() {}
 
 func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[278]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20288,7 +20781,7 @@ func (x *FlowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowsResponse.ProtoReflect.Descriptor instead.
 func (*FlowsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *FlowsResponse) GetFlows() []*Flow {
@@ -20328,7 +20821,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20340,7 +20833,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[279]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20353,7 +20846,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{279}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *EvidenceRequest) GetWatch() bool {
@@ -20405,7 +20898,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20417,7 +20910,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[280]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20430,7 +20923,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *EvidenceResponse) GetConnections() []*SeenConnection {
@@ -20498,7 +20991,7 @@ type SeenEnds struct {
 
 func (x *SeenEnds) Reset() {
 	*x = SeenEnds{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20510,7 +21003,7 @@ func (x *SeenEnds) String() string {
 func (*SeenEnds) ProtoMessage() {}
 
 func (x *SeenEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[281]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20523,7 +21016,7 @@ func (x *SeenEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenEnds.ProtoReflect.Descriptor instead.
 func (*SeenEnds) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{281}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *SeenEnds) GetProtocol() string {
@@ -20645,7 +21138,7 @@ type SeenConnection struct {
 
 func (x *SeenConnection) Reset() {
 	*x = SeenConnection{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20657,7 +21150,7 @@ func (x *SeenConnection) String() string {
 func (*SeenConnection) ProtoMessage() {}
 
 func (x *SeenConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[282]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20670,7 +21163,7 @@ func (x *SeenConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenConnection.ProtoReflect.Descriptor instead.
 func (*SeenConnection) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{282}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *SeenConnection) GetEnds() *SeenEnds {
@@ -20759,7 +21252,7 @@ type SeenWay struct {
 
 func (x *SeenWay) Reset() {
 	*x = SeenWay{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20771,7 +21264,7 @@ func (x *SeenWay) String() string {
 func (*SeenWay) ProtoMessage() {}
 
 func (x *SeenWay) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[283]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20784,7 +21277,7 @@ func (x *SeenWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenWay.ProtoReflect.Descriptor instead.
 func (*SeenWay) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{283}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *SeenWay) GetLast() *SeenConnection {
@@ -20855,7 +21348,7 @@ type AttemptRequest struct {
 
 func (x *AttemptRequest) Reset() {
 	*x = AttemptRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20867,7 +21360,7 @@ func (x *AttemptRequest) String() string {
 func (*AttemptRequest) ProtoMessage() {}
 
 func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[284]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20880,7 +21373,7 @@ func (x *AttemptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRequest.ProtoReflect.Descriptor instead.
 func (*AttemptRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{284}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *AttemptRequest) GetTask() string {
@@ -20969,7 +21462,7 @@ type AttemptResponse struct {
 
 func (x *AttemptResponse) Reset() {
 	*x = AttemptResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20981,7 +21474,7 @@ func (x *AttemptResponse) String() string {
 func (*AttemptResponse) ProtoMessage() {}
 
 func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[285]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20994,7 +21487,7 @@ func (x *AttemptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse.ProtoReflect.Descriptor instead.
 func (*AttemptResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *AttemptResponse) GetResults() []*AttemptResponse_Result {
@@ -21020,7 +21513,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21032,7 +21525,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[286]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21045,7 +21538,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{286}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *Flow) GetNetwork() string {
@@ -21122,7 +21615,7 @@ type TraceRequest struct {
 
 func (x *TraceRequest) Reset() {
 	*x = TraceRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21134,7 +21627,7 @@ func (x *TraceRequest) String() string {
 func (*TraceRequest) ProtoMessage() {}
 
 func (x *TraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[287]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21147,7 +21640,7 @@ func (x *TraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
 func (*TraceRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{287}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *TraceRequest) GetTask() string {
@@ -21258,7 +21751,7 @@ type ProbeRequest struct {
 
 func (x *ProbeRequest) Reset() {
 	*x = ProbeRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21270,7 +21763,7 @@ func (x *ProbeRequest) String() string {
 func (*ProbeRequest) ProtoMessage() {}
 
 func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[288]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21283,7 +21776,7 @@ func (x *ProbeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeRequest.ProtoReflect.Descriptor instead.
 func (*ProbeRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{288}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ProbeRequest) GetNode() string {
@@ -21309,7 +21802,7 @@ type ProbeResponse struct {
 
 func (x *ProbeResponse) Reset() {
 	*x = ProbeResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21321,7 +21814,7 @@ func (x *ProbeResponse) String() string {
 func (*ProbeResponse) ProtoMessage() {}
 
 func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[289]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21334,7 +21827,7 @@ func (x *ProbeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeResponse.ProtoReflect.Descriptor instead.
 func (*ProbeResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ProbeResponse) GetFinding() *Finding {
@@ -21358,7 +21851,7 @@ type TraceTunnel struct {
 
 func (x *TraceTunnel) Reset() {
 	*x = TraceTunnel{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21370,7 +21863,7 @@ func (x *TraceTunnel) String() string {
 func (*TraceTunnel) ProtoMessage() {}
 
 func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[290]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21383,7 +21876,7 @@ func (x *TraceTunnel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceTunnel.ProtoReflect.Descriptor instead.
 func (*TraceTunnel) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{290}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *TraceTunnel) GetFrom() string {
@@ -21447,7 +21940,7 @@ type TraceResponse struct {
 
 func (x *TraceResponse) Reset() {
 	*x = TraceResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21459,7 +21952,7 @@ func (x *TraceResponse) String() string {
 func (*TraceResponse) ProtoMessage() {}
 
 func (x *TraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[291]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21472,7 +21965,7 @@ func (x *TraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse.ProtoReflect.Descriptor instead.
 func (*TraceResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *TraceResponse) GetNode() string {
@@ -21602,7 +22095,7 @@ type TasksRequest struct {
 
 func (x *TasksRequest) Reset() {
 	*x = TasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21614,7 +22107,7 @@ func (x *TasksRequest) String() string {
 func (*TasksRequest) ProtoMessage() {}
 
 func (x *TasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[292]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21627,7 +22120,7 @@ func (x *TasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksRequest.ProtoReflect.Descriptor instead.
 func (*TasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{292}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
 }
 
 type TasksResponse struct {
@@ -21639,7 +22132,7 @@ type TasksResponse struct {
 
 func (x *TasksResponse) Reset() {
 	*x = TasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21651,7 +22144,7 @@ func (x *TasksResponse) String() string {
 func (*TasksResponse) ProtoMessage() {}
 
 func (x *TasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[293]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21664,7 +22157,7 @@ func (x *TasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TasksResponse.ProtoReflect.Descriptor instead.
 func (*TasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{293}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *TasksResponse) GetTasks() []*Task {
@@ -21684,7 +22177,7 @@ type LocalTasksRequest struct {
 
 func (x *LocalTasksRequest) Reset() {
 	*x = LocalTasksRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21696,7 +22189,7 @@ func (x *LocalTasksRequest) String() string {
 func (*LocalTasksRequest) ProtoMessage() {}
 
 func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[294]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21709,7 +22202,7 @@ func (x *LocalTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksRequest.ProtoReflect.Descriptor instead.
 func (*LocalTasksRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{294}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *LocalTasksRequest) GetRef() string {
@@ -21737,7 +22230,7 @@ type LocalTasksResponse struct {
 
 func (x *LocalTasksResponse) Reset() {
 	*x = LocalTasksResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21749,7 +22242,7 @@ func (x *LocalTasksResponse) String() string {
 func (*LocalTasksResponse) ProtoMessage() {}
 
 func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[295]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21762,7 +22255,7 @@ func (x *LocalTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTasksResponse.ProtoReflect.Descriptor instead.
 func (*LocalTasksResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *LocalTasksResponse) GetTasks() []*LocalTask {
@@ -21815,7 +22308,7 @@ type LocalTask struct {
 
 func (x *LocalTask) Reset() {
 	*x = LocalTask{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21827,7 +22320,7 @@ func (x *LocalTask) String() string {
 func (*LocalTask) ProtoMessage() {}
 
 func (x *LocalTask) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[296]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21840,7 +22333,7 @@ func (x *LocalTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask.ProtoReflect.Descriptor instead.
 func (*LocalTask) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *LocalTask) GetTask() *Task {
@@ -21971,7 +22464,7 @@ type RecordEventRequest struct {
 
 func (x *RecordEventRequest) Reset() {
 	*x = RecordEventRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21983,7 +22476,7 @@ func (x *RecordEventRequest) String() string {
 func (*RecordEventRequest) ProtoMessage() {}
 
 func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[297]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21996,7 +22489,7 @@ func (x *RecordEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventRequest.ProtoReflect.Descriptor instead.
 func (*RecordEventRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{297}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *RecordEventRequest) GetEvent() *Event {
@@ -22014,7 +22507,7 @@ type RecordEventResponse struct {
 
 func (x *RecordEventResponse) Reset() {
 	*x = RecordEventResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22026,7 +22519,7 @@ func (x *RecordEventResponse) String() string {
 func (*RecordEventResponse) ProtoMessage() {}
 
 func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[298]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22039,7 +22532,7 @@ func (x *RecordEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEventResponse.ProtoReflect.Descriptor instead.
 func (*RecordEventResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{298}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
 }
 
 type RegistryLoginRequest struct {
@@ -22051,7 +22544,7 @@ type RegistryLoginRequest struct {
 
 func (x *RegistryLoginRequest) Reset() {
 	*x = RegistryLoginRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22063,7 +22556,7 @@ func (x *RegistryLoginRequest) String() string {
 func (*RegistryLoginRequest) ProtoMessage() {}
 
 func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[299]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22076,7 +22569,7 @@ func (x *RegistryLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginRequest.ProtoReflect.Descriptor instead.
 func (*RegistryLoginRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{299}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *RegistryLoginRequest) GetAuth() string {
@@ -22094,7 +22587,7 @@ type RegistryLoginResponse struct {
 
 func (x *RegistryLoginResponse) Reset() {
 	*x = RegistryLoginResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22106,7 +22599,7 @@ func (x *RegistryLoginResponse) String() string {
 func (*RegistryLoginResponse) ProtoMessage() {}
 
 func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[300]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22119,7 +22612,7 @@ func (x *RegistryLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistryLoginResponse.ProtoReflect.Descriptor instead.
 func (*RegistryLoginResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
 }
 
 type VolumeKeepRequest struct {
@@ -22131,7 +22624,7 @@ type VolumeKeepRequest struct {
 
 func (x *VolumeKeepRequest) Reset() {
 	*x = VolumeKeepRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22143,7 +22636,7 @@ func (x *VolumeKeepRequest) String() string {
 func (*VolumeKeepRequest) ProtoMessage() {}
 
 func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[301]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22156,7 +22649,7 @@ func (x *VolumeKeepRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepRequest.ProtoReflect.Descriptor instead.
 func (*VolumeKeepRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{301}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *VolumeKeepRequest) GetNames() []string {
@@ -22174,7 +22667,7 @@ type VolumeKeepResponse struct {
 
 func (x *VolumeKeepResponse) Reset() {
 	*x = VolumeKeepResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22186,7 +22679,7 @@ func (x *VolumeKeepResponse) String() string {
 func (*VolumeKeepResponse) ProtoMessage() {}
 
 func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[302]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22199,7 +22692,7 @@ func (x *VolumeKeepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeKeepResponse.ProtoReflect.Descriptor instead.
 func (*VolumeKeepResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{302}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
 }
 
 type StatsRequest struct {
@@ -22212,7 +22705,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22224,7 +22717,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[303]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22237,7 +22730,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{303}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
 }
 
 func (x *StatsRequest) GetTasks() []string {
@@ -22266,7 +22759,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22278,7 +22771,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[304]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22291,7 +22784,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
 }
 
 func (x *StatsResponse) GetNode() string {
@@ -22331,7 +22824,7 @@ type KernelRequest struct {
 
 func (x *KernelRequest) Reset() {
 	*x = KernelRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22343,7 +22836,7 @@ func (x *KernelRequest) String() string {
 func (*KernelRequest) ProtoMessage() {}
 
 func (x *KernelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[305]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22356,7 +22849,7 @@ func (x *KernelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelRequest.ProtoReflect.Descriptor instead.
 func (*KernelRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{305}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
 }
 
 func (x *KernelRequest) GetService() string {
@@ -22377,7 +22870,7 @@ type KernelResponse struct {
 
 func (x *KernelResponse) Reset() {
 	*x = KernelResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22389,7 +22882,7 @@ func (x *KernelResponse) String() string {
 func (*KernelResponse) ProtoMessage() {}
 
 func (x *KernelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[306]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22402,7 +22895,7 @@ func (x *KernelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse.ProtoReflect.Descriptor instead.
 func (*KernelResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
 }
 
 func (x *KernelResponse) GetNode() string {
@@ -22442,7 +22935,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22454,7 +22947,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[307]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22467,7 +22960,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
 }
 
 func (x *ExecRequest) GetMsg() isExecRequest_Msg {
@@ -22566,7 +23059,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22578,7 +23071,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[308]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22591,7 +23084,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
 }
 
 func (x *SignalRequest) GetId() string {
@@ -22616,7 +23109,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22628,7 +23121,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[309]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22641,7 +23134,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{309}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
 }
 
 type ExecResponse struct {
@@ -22658,7 +23151,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22670,7 +23163,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[310]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22683,7 +23176,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
 }
 
 func (x *ExecResponse) GetMsg() isExecResponse_Msg {
@@ -22756,7 +23249,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22768,7 +23261,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[311]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22781,7 +23274,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
 }
 
 func (x *LogsRequest) GetTask() string {
@@ -22841,7 +23334,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22853,7 +23346,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[312]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22866,7 +23359,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{312}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
 }
 
 func (x *LogsResponse) GetStderr() bool {
@@ -22918,6 +23411,142 @@ func (x *LogsResponse) GetBegin() bool {
 	return false
 }
 
+type ReadLogsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Services      []string               `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`               // IDs
+	Tail          int32                  `protobuf:"varint,2,opt,name=tail,proto3" json:"tail,omitempty"`                      // the last lines of each task, of those that the other fields leave; 0: all
+	SinceNs       int64                  `protobuf:"varint,3,opt,name=since_ns,json=sinceNs,proto3" json:"since_ns,omitempty"` // as in LogsRequest
+	UntilNs       int64                  `protobuf:"varint,4,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	Pattern       string                 `protobuf:"bytes,5,opt,name=pattern,proto3" json:"pattern,omitempty"` // a regular expression that a line has to contain; empty: any
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadLogsRequest) Reset() {
+	*x = ReadLogsRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadLogsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadLogsRequest) ProtoMessage() {}
+
+func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
+func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+}
+
+func (x *ReadLogsRequest) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *ReadLogsRequest) GetTail() int32 {
+	if x != nil {
+		return x.Tail
+	}
+	return 0
+}
+
+func (x *ReadLogsRequest) GetSinceNs() int64 {
+	if x != nil {
+		return x.SinceNs
+	}
+	return 0
+}
+
+func (x *ReadLogsRequest) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+func (x *ReadLogsRequest) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+type ReadLogsResponse struct {
+	state         protoimpl.MessageState     `protogen:"open.v1"`
+	Sources       []*ReadLogsResponse_Source `protobuf:"bytes,1,rep,name=sources,proto3" json:"sources,omitempty"`
+	Lines         []*ReadLogsResponse_Line   `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
+	DroppedNs     map[string]int64           `protobuf:"bytes,3,rep,name=dropped_ns,json=droppedNs,proto3" json:"dropped_ns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // in the first answer, by service: the time of the last line that is no longer kept
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadLogsResponse) Reset() {
+	*x = ReadLogsResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadLogsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadLogsResponse) ProtoMessage() {}
+
+func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
+func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+}
+
+func (x *ReadLogsResponse) GetSources() []*ReadLogsResponse_Source {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *ReadLogsResponse) GetLines() []*ReadLogsResponse_Line {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+func (x *ReadLogsResponse) GetDroppedNs() map[string]int64 {
+	if x != nil {
+		return x.DroppedNs
+	}
+	return nil
+}
+
 // CopySource is what an archive is of.
 type CopySource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -22930,7 +23559,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22942,7 +23571,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[313]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22955,7 +23584,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{313}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
 }
 
 func (x *CopySource) GetPath() string {
@@ -22993,7 +23622,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23005,7 +23634,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[314]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23018,7 +23647,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
 }
 
 func (x *CopyRequest) GetMsg() isCopyRequest_Msg {
@@ -23093,7 +23722,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23105,7 +23734,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[315]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23118,7 +23747,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{315}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
 }
 
 func (x *CopyResponse) GetMsg() isCopyResponse_Msg {
@@ -23212,7 +23841,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23224,7 +23853,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[316]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23237,7 +23866,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{316}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
 }
 
 func (x *ForwardRequest) GetTask() string {
@@ -23279,7 +23908,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23291,7 +23920,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[317]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23304,7 +23933,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{317}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
 }
 
 func (x *ForwardResponse) GetData() []byte {
@@ -23332,7 +23961,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23344,7 +23973,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[318]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23357,7 +23986,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
 }
 
 func (x *KillRequest) GetTask() string {
@@ -23389,7 +24018,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23401,7 +24030,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[319]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23414,7 +24043,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{319}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
 }
 
 type PauseRequest struct {
@@ -23427,7 +24056,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23439,7 +24068,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[320]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23452,7 +24081,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
 }
 
 func (x *PauseRequest) GetTask() string {
@@ -23477,7 +24106,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23489,7 +24118,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[321]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23502,7 +24131,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{321}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
 }
 
 type LimitRequest struct {
@@ -23515,7 +24144,7 @@ type LimitRequest struct {
 
 func (x *LimitRequest) Reset() {
 	*x = LimitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23527,7 +24156,7 @@ func (x *LimitRequest) String() string {
 func (*LimitRequest) ProtoMessage() {}
 
 func (x *LimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[322]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23540,7 +24169,7 @@ func (x *LimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitRequest.ProtoReflect.Descriptor instead.
 func (*LimitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{322}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
 }
 
 func (x *LimitRequest) GetTask() string {
@@ -23565,7 +24194,7 @@ type LimitResponse struct {
 
 func (x *LimitResponse) Reset() {
 	*x = LimitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23577,7 +24206,7 @@ func (x *LimitResponse) String() string {
 func (*LimitResponse) ProtoMessage() {}
 
 func (x *LimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[323]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23590,7 +24219,7 @@ func (x *LimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitResponse.ProtoReflect.Descriptor instead.
 func (*LimitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{323}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
 }
 
 type ChangesRequest struct {
@@ -23602,7 +24231,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23614,7 +24243,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[324]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23627,7 +24256,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{324}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
 }
 
 func (x *ChangesRequest) GetTask() string {
@@ -23646,7 +24275,7 @@ type ChangesResponse struct {
 
 func (x *ChangesResponse) Reset() {
 	*x = ChangesResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23658,7 +24287,7 @@ func (x *ChangesResponse) String() string {
 func (*ChangesResponse) ProtoMessage() {}
 
 func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[325]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23671,7 +24300,7 @@ func (x *ChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse.ProtoReflect.Descriptor instead.
 func (*ChangesResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
 }
 
 func (x *ChangesResponse) GetChanges() []*ChangesResponse_Change {
@@ -23690,7 +24319,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23702,7 +24331,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[326]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23715,7 +24344,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{326}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
 }
 
 func (x *ExportRequest) GetTask() string {
@@ -23734,7 +24363,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23746,7 +24375,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[327]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23759,7 +24388,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{327}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
 }
 
 func (x *ExportResponse) GetData() []byte {
@@ -23783,7 +24412,7 @@ type CommitRequest struct {
 
 func (x *CommitRequest) Reset() {
 	*x = CommitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23795,7 +24424,7 @@ func (x *CommitRequest) String() string {
 func (*CommitRequest) ProtoMessage() {}
 
 func (x *CommitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[328]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23808,7 +24437,7 @@ func (x *CommitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitRequest.ProtoReflect.Descriptor instead.
 func (*CommitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{328}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
 }
 
 func (x *CommitRequest) GetTask() string {
@@ -23862,7 +24491,7 @@ type CommitResponse struct {
 
 func (x *CommitResponse) Reset() {
 	*x = CommitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23874,7 +24503,7 @@ func (x *CommitResponse) String() string {
 func (*CommitResponse) ProtoMessage() {}
 
 func (x *CommitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[329]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23887,7 +24516,7 @@ func (x *CommitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitResponse.ProtoReflect.Descriptor instead.
 func (*CommitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{329}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
 }
 
 func (x *CommitResponse) GetDigest() string {
@@ -23907,7 +24536,7 @@ type TopRequest struct {
 
 func (x *TopRequest) Reset() {
 	*x = TopRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23919,7 +24548,7 @@ func (x *TopRequest) String() string {
 func (*TopRequest) ProtoMessage() {}
 
 func (x *TopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[330]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23932,7 +24561,7 @@ func (x *TopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopRequest.ProtoReflect.Descriptor instead.
 func (*TopRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{330}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
 }
 
 func (x *TopRequest) GetTask() string {
@@ -23958,7 +24587,7 @@ type TopResponse struct {
 
 func (x *TopResponse) Reset() {
 	*x = TopResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23970,7 +24599,7 @@ func (x *TopResponse) String() string {
 func (*TopResponse) ProtoMessage() {}
 
 func (x *TopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[331]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23983,7 +24612,7 @@ func (x *TopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopResponse.ProtoReflect.Descriptor instead.
 func (*TopResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
 }
 
 func (x *TopResponse) GetLines() []string {
@@ -24002,7 +24631,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24014,7 +24643,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[332]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24027,7 +24656,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{332}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
 }
 
 func (x *WaitRequest) GetTask() string {
@@ -24046,7 +24675,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24058,7 +24687,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[333]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24071,7 +24700,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{333}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
 }
 
 func (x *WaitResponse) GetStatus() *TaskStatus {
@@ -24089,7 +24718,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24101,7 +24730,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[334]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24114,7 +24743,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{334}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
 }
 
 type SaveSnapshotResponse struct {
@@ -24126,7 +24755,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24138,7 +24767,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[335]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24151,7 +24780,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{335}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
 }
 
 func (x *SaveSnapshotResponse) GetSnapshot() []byte {
@@ -24179,7 +24808,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24191,7 +24820,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[336]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24204,7 +24833,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{336}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
 }
 
 func (x *Image) GetName() string {
@@ -24285,7 +24914,7 @@ type ImageListRequest struct {
 
 func (x *ImageListRequest) Reset() {
 	*x = ImageListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24297,7 +24926,7 @@ func (x *ImageListRequest) String() string {
 func (*ImageListRequest) ProtoMessage() {}
 
 func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[337]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24310,7 +24939,7 @@ func (x *ImageListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListRequest.ProtoReflect.Descriptor instead.
 func (*ImageListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{337}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
 }
 
 type ImageListResponse struct {
@@ -24323,7 +24952,7 @@ type ImageListResponse struct {
 
 func (x *ImageListResponse) Reset() {
 	*x = ImageListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24335,7 +24964,7 @@ func (x *ImageListResponse) String() string {
 func (*ImageListResponse) ProtoMessage() {}
 
 func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[338]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24348,7 +24977,7 @@ func (x *ImageListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageListResponse.ProtoReflect.Descriptor instead.
 func (*ImageListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{338}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
 }
 
 func (x *ImageListResponse) GetNode() string {
@@ -24376,7 +25005,7 @@ type ImagePullRequest struct {
 
 func (x *ImagePullRequest) Reset() {
 	*x = ImagePullRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24388,7 +25017,7 @@ func (x *ImagePullRequest) String() string {
 func (*ImagePullRequest) ProtoMessage() {}
 
 func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[339]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24401,7 +25030,7 @@ func (x *ImagePullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullRequest.ProtoReflect.Descriptor instead.
 func (*ImagePullRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{339}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
 }
 
 func (x *ImagePullRequest) GetImage() string {
@@ -24438,7 +25067,7 @@ type ImagePullResponse struct {
 
 func (x *ImagePullResponse) Reset() {
 	*x = ImagePullResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24450,7 +25079,7 @@ func (x *ImagePullResponse) String() string {
 func (*ImagePullResponse) ProtoMessage() {}
 
 func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[340]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24463,7 +25092,7 @@ func (x *ImagePullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePullResponse.ProtoReflect.Descriptor instead.
 func (*ImagePullResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{340}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
 }
 
 func (x *ImagePullResponse) GetProgress() string {
@@ -24514,7 +25143,7 @@ type LayerProgress struct {
 
 func (x *LayerProgress) Reset() {
 	*x = LayerProgress{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24526,7 +25155,7 @@ func (x *LayerProgress) String() string {
 func (*LayerProgress) ProtoMessage() {}
 
 func (x *LayerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[341]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24539,7 +25168,7 @@ func (x *LayerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LayerProgress.ProtoReflect.Descriptor instead.
 func (*LayerProgress) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{341}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
 }
 
 func (x *LayerProgress) GetDigest() string {
@@ -24580,7 +25209,7 @@ type ImagePushRequest struct {
 
 func (x *ImagePushRequest) Reset() {
 	*x = ImagePushRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24592,7 +25221,7 @@ func (x *ImagePushRequest) String() string {
 func (*ImagePushRequest) ProtoMessage() {}
 
 func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[342]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24605,7 +25234,7 @@ func (x *ImagePushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushRequest.ProtoReflect.Descriptor instead.
 func (*ImagePushRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{342}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
 }
 
 func (x *ImagePushRequest) GetImage() string {
@@ -24633,7 +25262,7 @@ type ImagePushResponse struct {
 
 func (x *ImagePushResponse) Reset() {
 	*x = ImagePushResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24645,7 +25274,7 @@ func (x *ImagePushResponse) String() string {
 func (*ImagePushResponse) ProtoMessage() {}
 
 func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[343]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24658,7 +25287,7 @@ func (x *ImagePushResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePushResponse.ProtoReflect.Descriptor instead.
 func (*ImagePushResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{343}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
 }
 
 func (x *ImagePushResponse) GetLayer() *LayerProgress {
@@ -24695,7 +25324,7 @@ type ImageResolveRequest struct {
 
 func (x *ImageResolveRequest) Reset() {
 	*x = ImageResolveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24707,7 +25336,7 @@ func (x *ImageResolveRequest) String() string {
 func (*ImageResolveRequest) ProtoMessage() {}
 
 func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[344]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24720,7 +25349,7 @@ func (x *ImageResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveRequest.ProtoReflect.Descriptor instead.
 func (*ImageResolveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{344}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
 }
 
 func (x *ImageResolveRequest) GetImage() string {
@@ -24759,7 +25388,7 @@ type ImageResolveResponse struct {
 
 func (x *ImageResolveResponse) Reset() {
 	*x = ImageResolveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24771,7 +25400,7 @@ func (x *ImageResolveResponse) String() string {
 func (*ImageResolveResponse) ProtoMessage() {}
 
 func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[345]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24784,7 +25413,7 @@ func (x *ImageResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageResolveResponse.ProtoReflect.Descriptor instead.
 func (*ImageResolveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{345}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
 }
 
 func (x *ImageResolveResponse) GetRef() string {
@@ -24834,7 +25463,7 @@ type ImageRemoveRequest struct {
 
 func (x *ImageRemoveRequest) Reset() {
 	*x = ImageRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24846,7 +25475,7 @@ func (x *ImageRemoveRequest) String() string {
 func (*ImageRemoveRequest) ProtoMessage() {}
 
 func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[346]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24859,7 +25488,7 @@ func (x *ImageRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ImageRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{346}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
 }
 
 func (x *ImageRemoveRequest) GetImage() string {
@@ -24900,7 +25529,7 @@ type ImagePruneRequest struct {
 
 func (x *ImagePruneRequest) Reset() {
 	*x = ImagePruneRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24912,7 +25541,7 @@ func (x *ImagePruneRequest) String() string {
 func (*ImagePruneRequest) ProtoMessage() {}
 
 func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[347]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24925,7 +25554,7 @@ func (x *ImagePruneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePruneRequest.ProtoReflect.Descriptor instead.
 func (*ImagePruneRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{347}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
 }
 
 func (x *ImagePruneRequest) GetAll() bool {
@@ -24954,7 +25583,7 @@ type ImageRemoveResponse struct {
 
 func (x *ImageRemoveResponse) Reset() {
 	*x = ImageRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -24966,7 +25595,7 @@ func (x *ImageRemoveResponse) String() string {
 func (*ImageRemoveResponse) ProtoMessage() {}
 
 func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[348]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -24979,7 +25608,7 @@ func (x *ImageRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ImageRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{348}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
 }
 
 func (x *ImageRemoveResponse) GetRemoved() []string {
@@ -25019,7 +25648,7 @@ type ImageInspectRequest struct {
 
 func (x *ImageInspectRequest) Reset() {
 	*x = ImageInspectRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25031,7 +25660,7 @@ func (x *ImageInspectRequest) String() string {
 func (*ImageInspectRequest) ProtoMessage() {}
 
 func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[349]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25044,7 +25673,7 @@ func (x *ImageInspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectRequest.ProtoReflect.Descriptor instead.
 func (*ImageInspectRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{349}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
 }
 
 func (x *ImageInspectRequest) GetImage() string {
@@ -25064,7 +25693,7 @@ type ImageInspectResponse struct {
 
 func (x *ImageInspectResponse) Reset() {
 	*x = ImageInspectResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25076,7 +25705,7 @@ func (x *ImageInspectResponse) String() string {
 func (*ImageInspectResponse) ProtoMessage() {}
 
 func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[350]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25089,7 +25718,7 @@ func (x *ImageInspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageInspectResponse.ProtoReflect.Descriptor instead.
 func (*ImageInspectResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{350}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
 }
 
 func (x *ImageInspectResponse) GetImage() *Image {
@@ -25116,7 +25745,7 @@ type ImageLoadRequest struct {
 
 func (x *ImageLoadRequest) Reset() {
 	*x = ImageLoadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25128,7 +25757,7 @@ func (x *ImageLoadRequest) String() string {
 func (*ImageLoadRequest) ProtoMessage() {}
 
 func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[351]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25141,7 +25770,7 @@ func (x *ImageLoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadRequest.ProtoReflect.Descriptor instead.
 func (*ImageLoadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{351}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
 }
 
 func (x *ImageLoadRequest) GetName() string {
@@ -25158,6 +25787,118 @@ func (x *ImageLoadRequest) GetData() []byte {
 	return nil
 }
 
+type ImagePartsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digests       []string               `protobuf:"bytes,1,rep,name=digests,proto3" json:"digests,omitempty"`
+	Image         string                 `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"` // a name; may be empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagePartsRequest) Reset() {
+	*x = ImagePartsRequest{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagePartsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagePartsRequest) ProtoMessage() {}
+
+func (x *ImagePartsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagePartsRequest.ProtoReflect.Descriptor instead.
+func (*ImagePartsRequest) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
+}
+
+func (x *ImagePartsRequest) GetDigests() []string {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+func (x *ImagePartsRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+type ImagePartsResponse struct {
+	state         protoimpl.MessageState              `protogen:"open.v1"`
+	Parts         map[string]*ImagePartsResponse_Part `protobuf:"bytes,1,rep,name=parts,proto3" json:"parts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the digest that was asked for
+	Digest        string                              `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`                                                                         // of the image of that name, if the node has one
+	Config        string                              `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`                                                                         // digest of its configuration, unless it has several platforms
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagePartsResponse) Reset() {
+	*x = ImagePartsResponse{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagePartsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagePartsResponse) ProtoMessage() {}
+
+func (x *ImagePartsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagePartsResponse.ProtoReflect.Descriptor instead.
+func (*ImagePartsResponse) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
+}
+
+func (x *ImagePartsResponse) GetParts() map[string]*ImagePartsResponse_Part {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *ImagePartsResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ImagePartsResponse) GetConfig() string {
+	if x != nil {
+		return x.Config
+	}
+	return ""
+}
+
 type ImageLoadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Images        []string               `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
@@ -25167,7 +25908,7 @@ type ImageLoadResponse struct {
 
 func (x *ImageLoadResponse) Reset() {
 	*x = ImageLoadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25179,7 +25920,7 @@ func (x *ImageLoadResponse) String() string {
 func (*ImageLoadResponse) ProtoMessage() {}
 
 func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[352]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25192,7 +25933,7 @@ func (x *ImageLoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageLoadResponse.ProtoReflect.Descriptor instead.
 func (*ImageLoadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{352}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
 }
 
 func (x *ImageLoadResponse) GetImages() []string {
@@ -25213,7 +25954,7 @@ type ImageTagRequest struct {
 
 func (x *ImageTagRequest) Reset() {
 	*x = ImageTagRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25225,7 +25966,7 @@ func (x *ImageTagRequest) String() string {
 func (*ImageTagRequest) ProtoMessage() {}
 
 func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[353]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25238,7 +25979,7 @@ func (x *ImageTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagRequest.ProtoReflect.Descriptor instead.
 func (*ImageTagRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{353}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
 }
 
 func (x *ImageTagRequest) GetImage() string {
@@ -25263,7 +26004,7 @@ type ImageTagResponse struct {
 
 func (x *ImageTagResponse) Reset() {
 	*x = ImageTagResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25275,7 +26016,7 @@ func (x *ImageTagResponse) String() string {
 func (*ImageTagResponse) ProtoMessage() {}
 
 func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[354]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25288,7 +26029,7 @@ func (x *ImageTagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTagResponse.ProtoReflect.Descriptor instead.
 func (*ImageTagResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{354}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
 }
 
 type ImageSaveRequest struct {
@@ -25300,7 +26041,7 @@ type ImageSaveRequest struct {
 
 func (x *ImageSaveRequest) Reset() {
 	*x = ImageSaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25312,7 +26053,7 @@ func (x *ImageSaveRequest) String() string {
 func (*ImageSaveRequest) ProtoMessage() {}
 
 func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[355]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25325,7 +26066,7 @@ func (x *ImageSaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveRequest.ProtoReflect.Descriptor instead.
 func (*ImageSaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{355}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
 }
 
 func (x *ImageSaveRequest) GetImages() []string {
@@ -25344,7 +26085,7 @@ type ImageSaveResponse struct {
 
 func (x *ImageSaveResponse) Reset() {
 	*x = ImageSaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25356,7 +26097,7 @@ func (x *ImageSaveResponse) String() string {
 func (*ImageSaveResponse) ProtoMessage() {}
 
 func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[356]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25369,7 +26110,7 @@ func (x *ImageSaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSaveResponse.ProtoReflect.Descriptor instead.
 func (*ImageSaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{356}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
 }
 
 func (x *ImageSaveResponse) GetData() []byte {
@@ -25391,7 +26132,7 @@ type ImageFetchRequest struct {
 
 func (x *ImageFetchRequest) Reset() {
 	*x = ImageFetchRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25403,7 +26144,7 @@ func (x *ImageFetchRequest) String() string {
 func (*ImageFetchRequest) ProtoMessage() {}
 
 func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[357]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25416,7 +26157,7 @@ func (x *ImageFetchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageFetchRequest.ProtoReflect.Descriptor instead.
 func (*ImageFetchRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{357}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
 }
 
 func (x *ImageFetchRequest) GetImage() string {
@@ -25460,7 +26201,7 @@ type ImageReadRequest struct {
 
 func (x *ImageReadRequest) Reset() {
 	*x = ImageReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25472,7 +26213,7 @@ func (x *ImageReadRequest) String() string {
 func (*ImageReadRequest) ProtoMessage() {}
 
 func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[358]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25485,7 +26226,7 @@ func (x *ImageReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadRequest.ProtoReflect.Descriptor instead.
 func (*ImageReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{358}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
 }
 
 func (x *ImageReadRequest) GetNode() string {
@@ -25534,7 +26275,7 @@ type ImageReadResponse struct {
 
 func (x *ImageReadResponse) Reset() {
 	*x = ImageReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25546,7 +26287,7 @@ func (x *ImageReadResponse) String() string {
 func (*ImageReadResponse) ProtoMessage() {}
 
 func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[359]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25559,7 +26300,7 @@ func (x *ImageReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageReadResponse.ProtoReflect.Descriptor instead.
 func (*ImageReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
 }
 
 func (x *ImageReadResponse) GetMediaType() string {
@@ -25602,7 +26343,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25614,7 +26355,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[360]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25627,7 +26368,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{360}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
 }
 
 func (x *Volume) GetName() string {
@@ -25716,7 +26457,7 @@ type StatPathRequest struct {
 
 func (x *StatPathRequest) Reset() {
 	*x = StatPathRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25728,7 +26469,7 @@ func (x *StatPathRequest) String() string {
 func (*StatPathRequest) ProtoMessage() {}
 
 func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[361]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25741,7 +26482,7 @@ func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathRequest.ProtoReflect.Descriptor instead.
 func (*StatPathRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{361}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
 }
 
 func (x *StatPathRequest) GetPath() string {
@@ -25760,7 +26501,7 @@ type StatPathResponse struct {
 
 func (x *StatPathResponse) Reset() {
 	*x = StatPathResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25772,7 +26513,7 @@ func (x *StatPathResponse) String() string {
 func (*StatPathResponse) ProtoMessage() {}
 
 func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[362]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25785,7 +26526,7 @@ func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathResponse.ProtoReflect.Descriptor instead.
 func (*StatPathResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{362}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{370}
 }
 
 func (x *StatPathResponse) GetKind() string {
@@ -25806,7 +26547,7 @@ type VolumeListRequest struct {
 
 func (x *VolumeListRequest) Reset() {
 	*x = VolumeListRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25818,7 +26559,7 @@ func (x *VolumeListRequest) String() string {
 func (*VolumeListRequest) ProtoMessage() {}
 
 func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[363]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25831,7 +26572,7 @@ func (x *VolumeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListRequest.ProtoReflect.Descriptor instead.
 func (*VolumeListRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{363}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{371}
 }
 
 func (x *VolumeListRequest) GetNeeds() bool {
@@ -25868,7 +26609,7 @@ type VolumeListResponse struct {
 
 func (x *VolumeListResponse) Reset() {
 	*x = VolumeListResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25880,7 +26621,7 @@ func (x *VolumeListResponse) String() string {
 func (*VolumeListResponse) ProtoMessage() {}
 
 func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[364]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25893,7 +26634,7 @@ func (x *VolumeListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeListResponse.ProtoReflect.Descriptor instead.
 func (*VolumeListResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{364}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{372}
 }
 
 func (x *VolumeListResponse) GetNode() string {
@@ -25943,7 +26684,7 @@ type VolumeCreateRequest struct {
 
 func (x *VolumeCreateRequest) Reset() {
 	*x = VolumeCreateRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -25955,7 +26696,7 @@ func (x *VolumeCreateRequest) String() string {
 func (*VolumeCreateRequest) ProtoMessage() {}
 
 func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[365]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -25968,7 +26709,7 @@ func (x *VolumeCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateRequest.ProtoReflect.Descriptor instead.
 func (*VolumeCreateRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{365}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{373}
 }
 
 func (x *VolumeCreateRequest) GetName() string {
@@ -26008,7 +26749,7 @@ type VolumeCreateResponse struct {
 
 func (x *VolumeCreateResponse) Reset() {
 	*x = VolumeCreateResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26020,7 +26761,7 @@ func (x *VolumeCreateResponse) String() string {
 func (*VolumeCreateResponse) ProtoMessage() {}
 
 func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[366]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26033,7 +26774,7 @@ func (x *VolumeCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCreateResponse.ProtoReflect.Descriptor instead.
 func (*VolumeCreateResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{366}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374}
 }
 
 func (x *VolumeCreateResponse) GetVolume() *Volume {
@@ -26053,7 +26794,7 @@ type VolumeRemoveRequest struct {
 
 func (x *VolumeRemoveRequest) Reset() {
 	*x = VolumeRemoveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26065,7 +26806,7 @@ func (x *VolumeRemoveRequest) String() string {
 func (*VolumeRemoveRequest) ProtoMessage() {}
 
 func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[367]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26078,7 +26819,7 @@ func (x *VolumeRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{367}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{375}
 }
 
 func (x *VolumeRemoveRequest) GetName() string {
@@ -26103,7 +26844,7 @@ type VolumeRemoveResponse struct {
 
 func (x *VolumeRemoveResponse) Reset() {
 	*x = VolumeRemoveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26115,7 +26856,7 @@ func (x *VolumeRemoveResponse) String() string {
 func (*VolumeRemoveResponse) ProtoMessage() {}
 
 func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[368]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26128,7 +26869,7 @@ func (x *VolumeRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemoveResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{368}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{376}
 }
 
 type VolumeExportRequest struct {
@@ -26142,7 +26883,7 @@ type VolumeExportRequest struct {
 
 func (x *VolumeExportRequest) Reset() {
 	*x = VolumeExportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26154,7 +26895,7 @@ func (x *VolumeExportRequest) String() string {
 func (*VolumeExportRequest) ProtoMessage() {}
 
 func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[369]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26167,7 +26908,7 @@ func (x *VolumeExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeExportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{369}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377}
 }
 
 func (x *VolumeExportRequest) GetName() string {
@@ -26204,7 +26945,7 @@ type VolumeExportResponse struct {
 
 func (x *VolumeExportResponse) Reset() {
 	*x = VolumeExportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26216,7 +26957,7 @@ func (x *VolumeExportResponse) String() string {
 func (*VolumeExportResponse) ProtoMessage() {}
 
 func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[370]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26229,7 +26970,7 @@ func (x *VolumeExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeExportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeExportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{370}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378}
 }
 
 func (x *VolumeExportResponse) GetData() []byte {
@@ -26277,7 +27018,7 @@ type VolumeImportRequest struct {
 
 func (x *VolumeImportRequest) Reset() {
 	*x = VolumeImportRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26289,7 +27030,7 @@ func (x *VolumeImportRequest) String() string {
 func (*VolumeImportRequest) ProtoMessage() {}
 
 func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[371]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26302,7 +27043,7 @@ func (x *VolumeImportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportRequest.ProtoReflect.Descriptor instead.
 func (*VolumeImportRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{371}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{379}
 }
 
 func (x *VolumeImportRequest) GetName() string {
@@ -26327,7 +27068,7 @@ type VolumeImportResponse struct {
 
 func (x *VolumeImportResponse) Reset() {
 	*x = VolumeImportResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26339,7 +27080,7 @@ func (x *VolumeImportResponse) String() string {
 func (*VolumeImportResponse) ProtoMessage() {}
 
 func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[372]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26352,7 +27093,7 @@ func (x *VolumeImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeImportResponse.ProtoReflect.Descriptor instead.
 func (*VolumeImportResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{372}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{380}
 }
 
 type VolumeReadRequest struct {
@@ -26370,7 +27111,7 @@ type VolumeReadRequest struct {
 
 func (x *VolumeReadRequest) Reset() {
 	*x = VolumeReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26382,7 +27123,7 @@ func (x *VolumeReadRequest) String() string {
 func (*VolumeReadRequest) ProtoMessage() {}
 
 func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[373]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26395,7 +27136,7 @@ func (x *VolumeReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadRequest.ProtoReflect.Descriptor instead.
 func (*VolumeReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{373}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{381}
 }
 
 func (x *VolumeReadRequest) GetNode() string {
@@ -26459,7 +27200,7 @@ type VolumeReadResponse struct {
 
 func (x *VolumeReadResponse) Reset() {
 	*x = VolumeReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26471,7 +27212,7 @@ func (x *VolumeReadResponse) String() string {
 func (*VolumeReadResponse) ProtoMessage() {}
 
 func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[374]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26484,7 +27225,7 @@ func (x *VolumeReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeReadResponse.ProtoReflect.Descriptor instead.
 func (*VolumeReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{374}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{382}
 }
 
 func (x *VolumeReadResponse) GetLabels() map[string]string {
@@ -26532,7 +27273,7 @@ type StandbyReadRequest struct {
 
 func (x *StandbyReadRequest) Reset() {
 	*x = StandbyReadRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26544,7 +27285,7 @@ func (x *StandbyReadRequest) String() string {
 func (*StandbyReadRequest) ProtoMessage() {}
 
 func (x *StandbyReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[375]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26557,7 +27298,7 @@ func (x *StandbyReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyReadRequest.ProtoReflect.Descriptor instead.
 func (*StandbyReadRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{375}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{383}
 }
 
 func (x *StandbyReadRequest) GetNode() string {
@@ -26627,7 +27368,7 @@ type StandbyContents struct {
 
 func (x *StandbyContents) Reset() {
 	*x = StandbyContents{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26639,7 +27380,7 @@ func (x *StandbyContents) String() string {
 func (*StandbyContents) ProtoMessage() {}
 
 func (x *StandbyContents) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[376]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26652,7 +27393,7 @@ func (x *StandbyContents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyContents.ProtoReflect.Descriptor instead.
 func (*StandbyContents) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{376}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{384}
 }
 
 func (x *StandbyContents) GetFiles() int64 {
@@ -26691,7 +27432,7 @@ type StandbyReadResponse struct {
 
 func (x *StandbyReadResponse) Reset() {
 	*x = StandbyReadResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26703,7 +27444,7 @@ func (x *StandbyReadResponse) String() string {
 func (*StandbyReadResponse) ProtoMessage() {}
 
 func (x *StandbyReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[377]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26716,7 +27457,7 @@ func (x *StandbyReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyReadResponse.ProtoReflect.Descriptor instead.
 func (*StandbyReadResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{385}
 }
 
 func (x *StandbyReadResponse) GetBegins() string {
@@ -26777,7 +27518,7 @@ type ResticRequest struct {
 
 func (x *ResticRequest) Reset() {
 	*x = ResticRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26789,7 +27530,7 @@ func (x *ResticRequest) String() string {
 func (*ResticRequest) ProtoMessage() {}
 
 func (x *ResticRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[378]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26802,7 +27543,7 @@ func (x *ResticRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResticRequest.ProtoReflect.Descriptor instead.
 func (*ResticRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{378}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{386}
 }
 
 func (x *ResticRequest) GetAction() string {
@@ -26872,7 +27613,7 @@ type ResticResponse struct {
 
 func (x *ResticResponse) Reset() {
 	*x = ResticResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26884,7 +27625,7 @@ func (x *ResticResponse) String() string {
 func (*ResticResponse) ProtoMessage() {}
 
 func (x *ResticResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[379]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26897,7 +27638,7 @@ func (x *ResticResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResticResponse.ProtoReflect.Descriptor instead.
 func (*ResticResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{379}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{387}
 }
 
 func (x *ResticResponse) GetRepositoryId() string {
@@ -26933,7 +27674,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -26945,7 +27686,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[380]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -26958,7 +27699,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{380}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{388}
 }
 
 func (x *RestoreSnapshotRequest) GetSnapshot() []byte {
@@ -26992,7 +27733,7 @@ type UnlockRequest struct {
 
 func (x *UnlockRequest) Reset() {
 	*x = UnlockRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27004,7 +27745,7 @@ func (x *UnlockRequest) String() string {
 func (*UnlockRequest) ProtoMessage() {}
 
 func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[381]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27017,7 +27758,7 @@ func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{381}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{389}
 }
 
 func (x *UnlockRequest) GetKey() string {
@@ -27035,7 +27776,7 @@ type UnlockResponse struct {
 
 func (x *UnlockResponse) Reset() {
 	*x = UnlockResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27047,7 +27788,7 @@ func (x *UnlockResponse) String() string {
 func (*UnlockResponse) ProtoMessage() {}
 
 func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[382]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27060,7 +27801,7 @@ func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
 func (*UnlockResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{382}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{390}
 }
 
 type InfoRequest struct {
@@ -27071,7 +27812,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27083,7 +27824,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[383]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27096,7 +27837,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{383}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{391}
 }
 
 type InfoResponse struct {
@@ -27138,7 +27879,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27150,7 +27891,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[384]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27163,7 +27904,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{384}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{392}
 }
 
 func (x *InfoResponse) GetVersion() string {
@@ -27390,7 +28131,7 @@ type Machine struct {
 
 func (x *Machine) Reset() {
 	*x = Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27402,7 +28143,7 @@ func (x *Machine) String() string {
 func (*Machine) ProtoMessage() {}
 
 func (x *Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[385]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27415,7 +28156,7 @@ func (x *Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Machine.ProtoReflect.Descriptor instead.
 func (*Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{385}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393}
 }
 
 func (x *Machine) GetSystem() string {
@@ -27476,7 +28217,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27488,7 +28229,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[386]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27501,7 +28242,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{386}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{394}
 }
 
 func (x *InitRequest) GetAdvertiseAddr() string {
@@ -27610,7 +28351,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27622,7 +28363,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[387]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27635,7 +28376,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{387}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{395}
 }
 
 func (x *InitResponse) GetCluster() string {
@@ -27705,7 +28446,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27717,7 +28458,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[388]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27730,7 +28471,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{388}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{396}
 }
 
 func (x *JoinRequest) GetRemote() string {
@@ -27807,7 +28548,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27819,7 +28560,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[389]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27832,7 +28573,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{389}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{397}
 }
 
 func (x *JoinResponse) GetCluster() string {
@@ -27867,7 +28608,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27879,7 +28620,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[390]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[398]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27892,7 +28633,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{390}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{398}
 }
 
 func (x *LeaveRequest) GetForce() bool {
@@ -27917,7 +28658,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27929,7 +28670,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[391]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[399]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27942,7 +28683,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{391}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{399}
 }
 
 type DoctorRequest struct {
@@ -27953,7 +28694,7 @@ type DoctorRequest struct {
 
 func (x *DoctorRequest) Reset() {
 	*x = DoctorRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -27965,7 +28706,7 @@ func (x *DoctorRequest) String() string {
 func (*DoctorRequest) ProtoMessage() {}
 
 func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[392]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[400]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -27978,7 +28719,7 @@ func (x *DoctorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorRequest.ProtoReflect.Descriptor instead.
 func (*DoctorRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{392}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{400}
 }
 
 type DoctorResponse struct {
@@ -27991,7 +28732,7 @@ type DoctorResponse struct {
 
 func (x *DoctorResponse) Reset() {
 	*x = DoctorResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28003,7 +28744,7 @@ func (x *DoctorResponse) String() string {
 func (*DoctorResponse) ProtoMessage() {}
 
 func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[393]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[401]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28016,7 +28757,7 @@ func (x *DoctorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse.ProtoReflect.Descriptor instead.
 func (*DoctorResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{401}
 }
 
 func (x *DoctorResponse) GetChecks() []*DoctorResponse_Check {
@@ -28045,7 +28786,7 @@ type MeshNode struct {
 
 func (x *MeshNode) Reset() {
 	*x = MeshNode{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28057,7 +28798,7 @@ func (x *MeshNode) String() string {
 func (*MeshNode) ProtoMessage() {}
 
 func (x *MeshNode) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[394]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[402]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28070,7 +28811,7 @@ func (x *MeshNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshNode.ProtoReflect.Descriptor instead.
 func (*MeshNode) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{394}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{402}
 }
 
 func (x *MeshNode) GetKey() []byte {
@@ -28111,7 +28852,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28123,7 +28864,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[395]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[403]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28136,7 +28877,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{395}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{403}
 }
 
 func (x *Way) GetNode() string {
@@ -28204,7 +28945,7 @@ type EnableMeshRequest struct {
 
 func (x *EnableMeshRequest) Reset() {
 	*x = EnableMeshRequest{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28216,7 +28957,7 @@ func (x *EnableMeshRequest) String() string {
 func (*EnableMeshRequest) ProtoMessage() {}
 
 func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[396]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[404]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28229,7 +28970,7 @@ func (x *EnableMeshRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshRequest.ProtoReflect.Descriptor instead.
 func (*EnableMeshRequest) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{396}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{404}
 }
 
 func (x *EnableMeshRequest) GetLook() bool {
@@ -28248,7 +28989,7 @@ type EnableMeshResponse struct {
 
 func (x *EnableMeshResponse) Reset() {
 	*x = EnableMeshResponse{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28260,7 +29001,7 @@ func (x *EnableMeshResponse) String() string {
 func (*EnableMeshResponse) ProtoMessage() {}
 
 func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[397]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[405]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28273,7 +29014,7 @@ func (x *EnableMeshResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{397}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{405}
 }
 
 func (x *EnableMeshResponse) GetOutside() []*EnableMeshResponse_Outside {
@@ -28294,7 +29035,7 @@ type LANReport_Device struct {
 
 func (x *LANReport_Device) Reset() {
 	*x = LANReport_Device{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28306,7 +29047,7 @@ func (x *LANReport_Device) String() string {
 func (*LANReport_Device) ProtoMessage() {}
 
 func (x *LANReport_Device) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[406]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28347,7 +29088,7 @@ type LANReport_Taken struct {
 
 func (x *LANReport_Taken) Reset() {
 	*x = LANReport_Taken{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28359,7 +29100,7 @@ func (x *LANReport_Taken) String() string {
 func (*LANReport_Taken) ProtoMessage() {}
 
 func (x *LANReport_Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[407]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28404,7 +29145,7 @@ type Runs_Run struct {
 
 func (x *Runs_Run) Reset() {
 	*x = Runs_Run{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28416,7 +29157,7 @@ func (x *Runs_Run) String() string {
 func (*Runs_Run) ProtoMessage() {}
 
 func (x *Runs_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[414]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[422]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28498,7 +29239,7 @@ type Outside_Server struct {
 
 func (x *Outside_Server) Reset() {
 	*x = Outside_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28510,7 +29251,7 @@ func (x *Outside_Server) String() string {
 func (*Outside_Server) ProtoMessage() {}
 
 func (x *Outside_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[415]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[423]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28593,7 +29334,7 @@ type Outside_StandIn struct {
 
 func (x *Outside_StandIn) Reset() {
 	*x = Outside_StandIn{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[416]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28605,7 +29346,7 @@ func (x *Outside_StandIn) String() string {
 func (*Outside_StandIn) ProtoMessage() {}
 
 func (x *Outside_StandIn) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[416]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[424]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28645,7 +29386,7 @@ type Outside_FailedLookup struct {
 
 func (x *Outside_FailedLookup) Reset() {
 	*x = Outside_FailedLookup{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28657,7 +29398,7 @@ func (x *Outside_FailedLookup) String() string {
 func (*Outside_FailedLookup) ProtoMessage() {}
 
 func (x *Outside_FailedLookup) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[417]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[425]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28699,7 +29440,7 @@ type ProxyCertificatesResponse_Host struct {
 
 func (x *ProxyCertificatesResponse_Host) Reset() {
 	*x = ProxyCertificatesResponse_Host{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28711,7 +29452,7 @@ func (x *ProxyCertificatesResponse_Host) String() string {
 func (*ProxyCertificatesResponse_Host) ProtoMessage() {}
 
 func (x *ProxyCertificatesResponse_Host) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[418]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[426]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28766,7 +29507,7 @@ type ProxyChallengesResponse_Challenge struct {
 
 func (x *ProxyChallengesResponse_Challenge) Reset() {
 	*x = ProxyChallengesResponse_Challenge{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28778,7 +29519,7 @@ func (x *ProxyChallengesResponse_Challenge) String() string {
 func (*ProxyChallengesResponse_Challenge) ProtoMessage() {}
 
 func (x *ProxyChallengesResponse_Challenge) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[420]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[428]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28825,7 +29566,7 @@ type NameScope_Private struct {
 
 func (x *NameScope_Private) Reset() {
 	*x = NameScope_Private{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28837,7 +29578,7 @@ func (x *NameScope_Private) String() string {
 func (*NameScope_Private) ProtoMessage() {}
 
 func (x *NameScope_Private) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[421]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[429]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28877,7 +29618,7 @@ type AddressStatus_Obstacle struct {
 
 func (x *AddressStatus_Obstacle) Reset() {
 	*x = AddressStatus_Obstacle{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28889,7 +29630,7 @@ func (x *AddressStatus_Obstacle) String() string {
 func (*AddressStatus_Obstacle) ProtoMessage() {}
 
 func (x *AddressStatus_Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[434]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28931,7 +29672,7 @@ type ShowCAResponse_Root struct {
 
 func (x *ShowCAResponse_Root) Reset() {
 	*x = ShowCAResponse_Root{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[447]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -28943,7 +29684,7 @@ func (x *ShowCAResponse_Root) String() string {
 func (*ShowCAResponse_Root) ProtoMessage() {}
 
 func (x *ShowCAResponse_Root) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[439]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[447]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -28993,13 +29734,14 @@ type CheckChangesResponse_Result struct {
 	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	ReplacesTasks bool                   `protobuf:"varint,3,opt,name=replaces_tasks,json=replacesTasks,proto3" json:"replaces_tasks,omitempty"` // of update_service
 	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Effects       *Effects               `protobuf:"bytes,5,opt,name=effects,proto3" json:"effects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckChangesResponse_Result) Reset() {
 	*x = CheckChangesResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29011,7 +29753,7 @@ func (x *CheckChangesResponse_Result) String() string {
 func (*CheckChangesResponse_Result) ProtoMessage() {}
 
 func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[441]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[451]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29024,7 +29766,7 @@ func (x *CheckChangesResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckChangesResponse_Result.ProtoReflect.Descriptor instead.
 func (*CheckChangesResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{235, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{239, 0}
 }
 
 func (x *CheckChangesResponse_Result) GetCode() uint32 {
@@ -29055,6 +29797,13 @@ func (x *CheckChangesResponse_Result) GetWarnings() []string {
 	return nil
 }
 
+func (x *CheckChangesResponse_Result) GetEffects() *Effects {
+	if x != nil {
+		return x.Effects
+	}
+	return nil
+}
+
 type AssignmentsResponse_Dismissal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`       // ID
@@ -29065,7 +29814,7 @@ type AssignmentsResponse_Dismissal struct {
 
 func (x *AssignmentsResponse_Dismissal) Reset() {
 	*x = AssignmentsResponse_Dismissal{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29077,7 +29826,7 @@ func (x *AssignmentsResponse_Dismissal) String() string {
 func (*AssignmentsResponse_Dismissal) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[442]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29090,7 +29839,7 @@ func (x *AssignmentsResponse_Dismissal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Dismissal.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Dismissal) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 0}
 }
 
 func (x *AssignmentsResponse_Dismissal) GetTask() string {
@@ -29117,7 +29866,7 @@ type AssignmentsResponse_Hosts struct {
 
 func (x *AssignmentsResponse_Hosts) Reset() {
 	*x = AssignmentsResponse_Hosts{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29129,7 +29878,7 @@ func (x *AssignmentsResponse_Hosts) String() string {
 func (*AssignmentsResponse_Hosts) ProtoMessage() {}
 
 func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[443]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29142,7 +29891,7 @@ func (x *AssignmentsResponse_Hosts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentsResponse_Hosts.ProtoReflect.Descriptor instead.
 func (*AssignmentsResponse_Hosts) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{237, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{241, 1}
 }
 
 func (x *AssignmentsResponse_Hosts) GetNetwork() string {
@@ -29170,7 +29919,7 @@ type ReportRequest_Fault struct {
 
 func (x *ReportRequest_Fault) Reset() {
 	*x = ReportRequest_Fault{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[460]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29182,7 +29931,7 @@ func (x *ReportRequest_Fault) String() string {
 func (*ReportRequest_Fault) ProtoMessage() {}
 
 func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[450]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[460]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29195,7 +29944,7 @@ func (x *ReportRequest_Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest_Fault.ProtoReflect.Descriptor instead.
 func (*ReportRequest_Fault) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{240, 6}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{244, 6}
 }
 
 func (x *ReportRequest_Fault) GetObject() string {
@@ -29237,7 +29986,7 @@ type CheckEndpointsRequest_Claim struct {
 
 func (x *CheckEndpointsRequest_Claim) Reset() {
 	*x = CheckEndpointsRequest_Claim{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29249,7 +29998,7 @@ func (x *CheckEndpointsRequest_Claim) String() string {
 func (*CheckEndpointsRequest_Claim) ProtoMessage() {}
 
 func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[452]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29262,7 +30011,7 @@ func (x *CheckEndpointsRequest_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckEndpointsRequest_Claim.ProtoReflect.Descriptor instead.
 func (*CheckEndpointsRequest_Claim) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{243, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{247, 0}
 }
 
 func (x *CheckEndpointsRequest_Claim) GetNode() string {
@@ -29342,7 +30091,7 @@ type ListVolumesResponse_Queued struct {
 
 func (x *ListVolumesResponse_Queued) Reset() {
 	*x = ListVolumesResponse_Queued{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29354,7 +30103,7 @@ func (x *ListVolumesResponse_Queued) String() string {
 func (*ListVolumesResponse_Queued) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[453]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29367,7 +30116,7 @@ func (x *ListVolumesResponse_Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Queued.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Queued) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 0}
 }
 
 func (x *ListVolumesResponse_Queued) GetService() string {
@@ -29421,7 +30170,7 @@ type ListVolumesResponse_Drained struct {
 
 func (x *ListVolumesResponse_Drained) Reset() {
 	*x = ListVolumesResponse_Drained{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[464]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29433,7 +30182,7 @@ func (x *ListVolumesResponse_Drained) String() string {
 func (*ListVolumesResponse_Drained) ProtoMessage() {}
 
 func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[454]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[464]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29446,7 +30195,7 @@ func (x *ListVolumesResponse_Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesResponse_Drained.ProtoReflect.Descriptor instead.
 func (*ListVolumesResponse_Drained) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{268, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 1}
 }
 
 func (x *ListVolumesResponse_Drained) GetTask() string {
@@ -29498,7 +30247,7 @@ type SyncVolumesRequest_Step struct {
 
 func (x *SyncVolumesRequest_Step) Reset() {
 	*x = SyncVolumesRequest_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[465]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29510,7 +30259,7 @@ func (x *SyncVolumesRequest_Step) String() string {
 func (*SyncVolumesRequest_Step) ProtoMessage() {}
 
 func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[455]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[465]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29523,7 +30272,7 @@ func (x *SyncVolumesRequest_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesRequest_Step.ProtoReflect.Descriptor instead.
 func (*SyncVolumesRequest_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{271, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{275, 0}
 }
 
 func (x *SyncVolumesRequest_Step) GetMove() string {
@@ -29572,7 +30321,7 @@ type SyncVolumesResponse_Guard struct {
 
 func (x *SyncVolumesResponse_Guard) Reset() {
 	*x = SyncVolumesResponse_Guard{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[456]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[466]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29584,7 +30333,7 @@ func (x *SyncVolumesResponse_Guard) String() string {
 func (*SyncVolumesResponse_Guard) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[456]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[466]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29597,7 +30346,7 @@ func (x *SyncVolumesResponse_Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Guard.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Guard) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
 }
 
 func (x *SyncVolumesResponse_Guard) GetName() string {
@@ -29627,7 +30376,7 @@ type SyncVolumesResponse_Image struct {
 
 func (x *SyncVolumesResponse_Image) Reset() {
 	*x = SyncVolumesResponse_Image{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[457]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[467]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29639,7 +30388,7 @@ func (x *SyncVolumesResponse_Image) String() string {
 func (*SyncVolumesResponse_Image) ProtoMessage() {}
 
 func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[457]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[467]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29652,7 +30401,7 @@ func (x *SyncVolumesResponse_Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncVolumesResponse_Image.ProtoReflect.Descriptor instead.
 func (*SyncVolumesResponse_Image) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{272, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 1}
 }
 
 func (x *SyncVolumesResponse_Image) GetMove() string {
@@ -29698,7 +30447,7 @@ type RequestsResponse_Minute struct {
 
 func (x *RequestsResponse_Minute) Reset() {
 	*x = RequestsResponse_Minute{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[458]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[468]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29710,7 +30459,7 @@ func (x *RequestsResponse_Minute) String() string {
 func (*RequestsResponse_Minute) ProtoMessage() {}
 
 func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[458]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[468]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29723,7 +30472,7 @@ func (x *RequestsResponse_Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestsResponse_Minute.ProtoReflect.Descriptor instead.
 func (*RequestsResponse_Minute) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{274, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{278, 0}
 }
 
 func (x *RequestsResponse_Minute) GetAge() uint32 {
@@ -29790,7 +30539,7 @@ type RouteStatsResponse_Route struct {
 
 func (x *RouteStatsResponse_Route) Reset() {
 	*x = RouteStatsResponse_Route{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[459]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[469]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29802,7 +30551,7 @@ func (x *RouteStatsResponse_Route) String() string {
 func (*RouteStatsResponse_Route) ProtoMessage() {}
 
 func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[459]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[469]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29815,7 +30564,7 @@ func (x *RouteStatsResponse_Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteStatsResponse_Route.ProtoReflect.Descriptor instead.
 func (*RouteStatsResponse_Route) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{276, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{280, 0}
 }
 
 func (x *RouteStatsResponse_Route) GetService() string {
@@ -29864,7 +30613,7 @@ type AttemptResponse_Result struct {
 
 func (x *AttemptResponse_Result) Reset() {
 	*x = AttemptResponse_Result{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[461]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[471]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29876,7 +30625,7 @@ func (x *AttemptResponse_Result) String() string {
 func (*AttemptResponse_Result) ProtoMessage() {}
 
 func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[461]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[471]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29889,7 +30638,7 @@ func (x *AttemptResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptResponse_Result.ProtoReflect.Descriptor instead.
 func (*AttemptResponse_Result) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{285, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{289, 0}
 }
 
 func (x *AttemptResponse_Result) GetNumber() uint32 {
@@ -29927,7 +30676,7 @@ type TraceResponse_Step struct {
 
 func (x *TraceResponse_Step) Reset() {
 	*x = TraceResponse_Step{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[472]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -29939,7 +30688,7 @@ func (x *TraceResponse_Step) String() string {
 func (*TraceResponse_Step) ProtoMessage() {}
 
 func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[462]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[472]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -29952,7 +30701,7 @@ func (x *TraceResponse_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceResponse_Step.ProtoReflect.Descriptor instead.
 func (*TraceResponse_Step) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{291, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{295, 0}
 }
 
 func (x *TraceResponse_Step) GetWhere() string {
@@ -30009,7 +30758,7 @@ type LocalTask_Check struct {
 
 func (x *LocalTask_Check) Reset() {
 	*x = LocalTask_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[473]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30021,7 +30770,7 @@ func (x *LocalTask_Check) String() string {
 func (*LocalTask_Check) ProtoMessage() {}
 
 func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[463]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[473]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30034,7 +30783,7 @@ func (x *LocalTask_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalTask_Check.ProtoReflect.Descriptor instead.
 func (*LocalTask_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{296, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{300, 0}
 }
 
 func (x *LocalTask_Check) GetStartNs() int64 {
@@ -30098,7 +30847,7 @@ type StatsResponse_Task struct {
 
 func (x *StatsResponse_Task) Reset() {
 	*x = StatsResponse_Task{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[465]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[475]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30110,7 +30859,7 @@ func (x *StatsResponse_Task) String() string {
 func (*StatsResponse_Task) ProtoMessage() {}
 
 func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[465]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[475]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30123,7 +30872,7 @@ func (x *StatsResponse_Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Task.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Task) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308, 0}
 }
 
 func (x *StatsResponse_Task) GetId() string {
@@ -30308,7 +31057,7 @@ type StatsResponse_Drop struct {
 
 func (x *StatsResponse_Drop) Reset() {
 	*x = StatsResponse_Drop{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[466]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[476]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30320,7 +31069,7 @@ func (x *StatsResponse_Drop) String() string {
 func (*StatsResponse_Drop) ProtoMessage() {}
 
 func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[466]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[476]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30333,7 +31082,7 @@ func (x *StatsResponse_Drop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Drop.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Drop) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308, 1}
 }
 
 func (x *StatsResponse_Drop) GetNetwork() string {
@@ -30377,7 +31126,7 @@ type StatsResponse_Machine struct {
 
 func (x *StatsResponse_Machine) Reset() {
 	*x = StatsResponse_Machine{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[467]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[477]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30389,7 +31138,7 @@ func (x *StatsResponse_Machine) String() string {
 func (*StatsResponse_Machine) ProtoMessage() {}
 
 func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[467]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[477]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30402,7 +31151,7 @@ func (x *StatsResponse_Machine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse_Machine.ProtoReflect.Descriptor instead.
 func (*StatsResponse_Machine) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{304, 2}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{308, 2}
 }
 
 func (x *StatsResponse_Machine) GetCpus() uint32 {
@@ -30451,7 +31200,7 @@ type KernelResponse_Backend struct {
 
 func (x *KernelResponse_Backend) Reset() {
 	*x = KernelResponse_Backend{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[469]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[479]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30463,7 +31212,7 @@ func (x *KernelResponse_Backend) String() string {
 func (*KernelResponse_Backend) ProtoMessage() {}
 
 func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[469]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[479]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30476,7 +31225,7 @@ func (x *KernelResponse_Backend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Backend.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Backend) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310, 0}
 }
 
 func (x *KernelResponse_Backend) GetAddr() string {
@@ -30513,7 +31262,7 @@ type KernelResponse_Server struct {
 
 func (x *KernelResponse_Server) Reset() {
 	*x = KernelResponse_Server{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[470]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[480]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30525,7 +31274,7 @@ func (x *KernelResponse_Server) String() string {
 func (*KernelResponse_Server) ProtoMessage() {}
 
 func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[470]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[480]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30538,7 +31287,7 @@ func (x *KernelResponse_Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelResponse_Server.ProtoReflect.Descriptor instead.
 func (*KernelResponse_Server) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{306, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{310, 1}
 }
 
 func (x *KernelResponse_Server) GetService() string {
@@ -30599,7 +31348,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[471]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[481]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30611,7 +31360,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[471]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[481]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30624,7 +31373,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 0}
 }
 
 func (x *ExecRequest_Start) GetTask() string {
@@ -30742,7 +31491,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[472]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[482]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30754,7 +31503,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[472]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[482]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30767,7 +31516,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{307, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{311, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() int32 {
@@ -30782,6 +31531,135 @@ func (x *ExecRequest_Resize) GetCols() int32 {
 		return x.Cols
 	}
 	return 0
+}
+
+// Source is a task whose lines follow.
+type ReadLogsResponse_Source struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                    // SERVICE.SLOT.ID
+	Service       string                 `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`              // ID
+	LastNs        int64                  `protobuf:"varint,3,opt,name=last_ns,json=lastNs,proto3" json:"last_ns,omitempty"` // the time of its last line, asked for or not
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadLogsResponse_Source) Reset() {
+	*x = ReadLogsResponse_Source{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[483]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadLogsResponse_Source) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadLogsResponse_Source) ProtoMessage() {}
+
+func (x *ReadLogsResponse_Source) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[483]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadLogsResponse_Source.ProtoReflect.Descriptor instead.
+func (*ReadLogsResponse_Source) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318, 0}
+}
+
+func (x *ReadLogsResponse_Source) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReadLogsResponse_Source) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *ReadLogsResponse_Source) GetLastNs() int64 {
+	if x != nil {
+		return x.LastNs
+	}
+	return 0
+}
+
+type ReadLogsResponse_Line struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        uint32                 `protobuf:"varint,1,opt,name=source,proto3" json:"source,omitempty"` // its place among the sources of all answers
+	AtNs          int64                  `protobuf:"varint,2,opt,name=at_ns,json=atNs,proto3" json:"at_ns,omitempty"`
+	Stderr        bool                   `protobuf:"varint,3,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	Text          []byte                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadLogsResponse_Line) Reset() {
+	*x = ReadLogsResponse_Line{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[484]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadLogsResponse_Line) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadLogsResponse_Line) ProtoMessage() {}
+
+func (x *ReadLogsResponse_Line) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[484]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadLogsResponse_Line.ProtoReflect.Descriptor instead.
+func (*ReadLogsResponse_Line) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{318, 1}
+}
+
+func (x *ReadLogsResponse_Line) GetSource() uint32 {
+	if x != nil {
+		return x.Source
+	}
+	return 0
+}
+
+func (x *ReadLogsResponse_Line) GetAtNs() int64 {
+	if x != nil {
+		return x.AtNs
+	}
+	return 0
+}
+
+func (x *ReadLogsResponse_Line) GetStderr() bool {
+	if x != nil {
+		return x.Stderr
+	}
+	return false
+}
+
+func (x *ReadLogsResponse_Line) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
 }
 
 type CopyRequest_Start struct {
@@ -30799,7 +31677,7 @@ type CopyRequest_Start struct {
 
 func (x *CopyRequest_Start) Reset() {
 	*x = CopyRequest_Start{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[473]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[486]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30811,7 +31689,7 @@ func (x *CopyRequest_Start) String() string {
 func (*CopyRequest_Start) ProtoMessage() {}
 
 func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[473]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[486]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30824,7 +31702,7 @@ func (x *CopyRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest_Start.ProtoReflect.Descriptor instead.
 func (*CopyRequest_Start) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{314, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{320, 0}
 }
 
 func (x *CopyRequest_Start) GetTask() string {
@@ -30886,7 +31764,7 @@ type ChangesResponse_Change struct {
 
 func (x *ChangesResponse_Change) Reset() {
 	*x = ChangesResponse_Change{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[474]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[487]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30898,7 +31776,7 @@ func (x *ChangesResponse_Change) String() string {
 func (*ChangesResponse_Change) ProtoMessage() {}
 
 func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[474]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[487]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30911,7 +31789,7 @@ func (x *ChangesResponse_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesResponse_Change.ProtoReflect.Descriptor instead.
 func (*ChangesResponse_Change) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{325, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{331, 0}
 }
 
 func (x *ChangesResponse_Change) GetPath() []byte {
@@ -30926,6 +31804,66 @@ func (x *ChangesResponse_Change) GetKind() ChangesResponse_Kind {
 		return x.Kind
 	}
 	return ChangesResponse_MODIFIED
+}
+
+type ImagePartsResponse_Part struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"` // another one than was asked for if the node has that layer compressed
+	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Compressed    bool                   `protobuf:"varint,3,opt,name=compressed,proto3" json:"compressed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagePartsResponse_Part) Reset() {
+	*x = ImagePartsResponse_Part{}
+	mi := &file_shoal_v1_shoal_proto_msgTypes[489]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagePartsResponse_Part) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagePartsResponse_Part) ProtoMessage() {}
+
+func (x *ImagePartsResponse_Part) ProtoReflect() protoreflect.Message {
+	mi := &file_shoal_v1_shoal_proto_msgTypes[489]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagePartsResponse_Part.ProtoReflect.Descriptor instead.
+func (*ImagePartsResponse_Part) Descriptor() ([]byte, []int) {
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{359, 0}
+}
+
+func (x *ImagePartsResponse_Part) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ImagePartsResponse_Part) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *ImagePartsResponse_Part) GetCompressed() bool {
+	if x != nil {
+		return x.Compressed
+	}
+	return false
 }
 
 type StandbyReadResponse_Outcome struct {
@@ -30943,7 +31881,7 @@ type StandbyReadResponse_Outcome struct {
 
 func (x *StandbyReadResponse_Outcome) Reset() {
 	*x = StandbyReadResponse_Outcome{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[483]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[498]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -30955,7 +31893,7 @@ func (x *StandbyReadResponse_Outcome) String() string {
 func (*StandbyReadResponse_Outcome) ProtoMessage() {}
 
 func (x *StandbyReadResponse_Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[483]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[498]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -30968,7 +31906,7 @@ func (x *StandbyReadResponse_Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyReadResponse_Outcome.ProtoReflect.Descriptor instead.
 func (*StandbyReadResponse_Outcome) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{377, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{385, 0}
 }
 
 func (x *StandbyReadResponse_Outcome) GetSession() string {
@@ -31034,7 +31972,7 @@ type DoctorResponse_Check struct {
 
 func (x *DoctorResponse_Check) Reset() {
 	*x = DoctorResponse_Check{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[485]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[500]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -31046,7 +31984,7 @@ func (x *DoctorResponse_Check) String() string {
 func (*DoctorResponse_Check) ProtoMessage() {}
 
 func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[485]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[500]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -31059,7 +31997,7 @@ func (x *DoctorResponse_Check) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Check.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Check) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{401, 0}
 }
 
 func (x *DoctorResponse_Check) GetName() string {
@@ -31119,7 +32057,7 @@ type DoctorResponse_Object struct {
 
 func (x *DoctorResponse_Object) Reset() {
 	*x = DoctorResponse_Object{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[486]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[501]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -31131,7 +32069,7 @@ func (x *DoctorResponse_Object) String() string {
 func (*DoctorResponse_Object) ProtoMessage() {}
 
 func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[486]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[501]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -31144,7 +32082,7 @@ func (x *DoctorResponse_Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoctorResponse_Object.ProtoReflect.Descriptor instead.
 func (*DoctorResponse_Object) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{393, 1}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{401, 1}
 }
 
 func (x *DoctorResponse_Object) GetReconciler() string {
@@ -31206,7 +32144,7 @@ type EnableMeshResponse_Outside struct {
 
 func (x *EnableMeshResponse_Outside) Reset() {
 	*x = EnableMeshResponse_Outside{}
-	mi := &file_shoal_v1_shoal_proto_msgTypes[487]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[502]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -31218,7 +32156,7 @@ func (x *EnableMeshResponse_Outside) String() string {
 func (*EnableMeshResponse_Outside) ProtoMessage() {}
 
 func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
-	mi := &file_shoal_v1_shoal_proto_msgTypes[487]
+	mi := &file_shoal_v1_shoal_proto_msgTypes[502]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -31231,7 +32169,7 @@ func (x *EnableMeshResponse_Outside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableMeshResponse_Outside.ProtoReflect.Descriptor instead.
 func (*EnableMeshResponse_Outside) Descriptor() ([]byte, []int) {
-	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{397, 0}
+	return file_shoal_v1_shoal_proto_rawDescGZIP(), []int{405, 0}
 }
 
 func (x *EnableMeshResponse_Outside) GetNode() string {
@@ -31820,17 +32758,18 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"\b_percentB\n" +
 	"\n" +
-	"\b_auto_ms\"\xc7\x01\n" +
+	"\b_auto_ms\"\xdf\x01\n" +
 	"\fUpdateStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\"\n" +
 	"\rstarted_at_ms\x18\x02 \x01(\x03R\vstartedAtMs\x12&\n" +
 	"\x0fcompleted_at_ms\x18\x03 \x01(\x03R\rcompletedAtMs\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x04R\x05since\x12%\n" +
-	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\"6\n" +
+	"\x05cause\x18\x06 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x16\n" +
+	"\x06halted\x18\a \x01(\bR\x06halted\"6\n" +
 	"\x04VIPs\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12\x14\n" +
-	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\x9c\t\n" +
+	"\x05addrs\x18\x02 \x03(\tR\x05addrs\"\xb7\t\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.shoal.v1.ServiceSpecR\x04spec\x12\"\n" +
@@ -31870,7 +32809,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"overrun_ms\x18\xac\x01 \x01(\x03R\toverrunMs\x12$\n" +
 	"\rschedule_zone\x18\xad\x01 \x01(\tR\fscheduleZone\x12$\n" +
-	"\rkeeps_volumes\x18\xc8\x01 \x01(\bR\fkeepsVolumes\x12\x1b\n" +
+	"\rkeeps_volumes\x18\xc8\x01 \x01(\bR\fkeepsVolumes\x12\x19\n" +
+	"\astopped\x18\xaf\x01 \x01(\bR\astopped\x12\x1b\n" +
 	"\brestored\x18\xae\x01 \x01(\bR\brestored\"\xa5\x01\n" +
 	"\tNameScope\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x125\n" +
@@ -31937,7 +32877,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\"8\n" +
 	"\vTaskStorage\x12)\n" +
-	"\x06mounts\x18\x01 \x03(\v2\x11.shoal.v1.StorageR\x06mounts\"\xa9\a\n" +
+	"\x06mounts\x18\x01 \x03(\v2\x11.shoal.v1.StorageR\x06mounts\"\xc7\a\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -31968,7 +32908,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06docker\x18\x17 \x01(\tR\x06docker\x12\x1c\n" +
 	"\tby_worker\x18\xaa\x01 \x01(\bR\bbyWorker\x12$\n" +
 	"\rkeeps_volumes\x18\xc8\x01 \x01(\bR\fkeepsVolumes\x120\n" +
-	"\tinherited\x18\xc9\x01 \x03(\v2\x11.shoal.v1.StorageR\tinherited\x12\x13\n" +
+	"\tinherited\x18\xc9\x01 \x03(\v2\x11.shoal.v1.StorageR\tinherited\x12\x1c\n" +
+	"\tended_for\x18\xb9\x01 \x01(\tR\bendedFor\x12\x13\n" +
 	"\x04held\x18\xb4\x01 \x01(\tR\x04held\x12\x1e\n" +
 	"\n" +
 	"asks_first\x18\xb5\x01 \x01(\bR\tasksFirst\"\x82\x01\n" +
@@ -31976,7 +32917,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\bsince_ms\x18\x01 \x01(\x03R\asinceMs\x12%\n" +
 	"\x05cause\x18\x02 \x01(\v2\x0f.shoal.v1.CauseR\x05cause\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12\x1a\n" +
-	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xf6\v\n" +
+	"\bdoubtful\x18\x04 \x01(\bR\bdoubtful\"\xcf\f\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -32026,7 +32967,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x10replace_after_ms\x18\x96\x01 \x01(\x03R\x0ereplaceAfterMs\x12\x1e\n" +
 	"\n" +
 	"disk_fault\x18\xaa\x01 \x01(\tR\tdiskFault\x12.\n" +
-	"\x13disk_fault_since_ms\x18\xab\x01 \x01(\x03R\x10diskFaultSinceMs\x1a9\n" +
+	"\x13disk_fault_since_ms\x18\xab\x01 \x01(\x03R\x10diskFaultSinceMs\x12-\n" +
+	"\x12reserved_nano_cpus\x18\xb4\x01 \x01(\x03R\x10reservedNanoCpus\x12(\n" +
+	"\x0freserved_memory\x18\xb5\x01 \x01(\x03R\x0ereservedMemory\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
@@ -32489,7 +33432,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\arestore\x18\xab\x01 \x01(\bR\arestore\x12\x19\n" +
 	"\aearlier\x18\xac\x01 \x03(\tR\aearlier\"D\n" +
 	"\x15CreateServiceResponse\x12+\n" +
-	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xf5\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\"\xcf\x03\n" +
 	"\x14UpdateServiceRequest\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12)\n" +
@@ -32502,8 +33445,13 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\vroutes_from\x18\a \x03(\tR\n" +
 	"routesFrom\x12\x11\n" +
 	"\x03run\x18\xaa\x01 \x01(\bR\x03run\x12\x19\n" +
-	"\arestore\x18\xab\x01 \x01(\bR\arestoreB\v\n" +
-	"\t_replicasJ\x04\b\b\x10\t\"D\n" +
+	"\arestore\x18\xab\x01 \x01(\bR\arestore\x12\x13\n" +
+	"\x04halt\x18\xac\x01 \x01(\bR\x04halt\x12\x17\n" +
+	"\x06resume\x18\xad\x01 \x01(\bR\x06resume\x12\x1e\n" +
+	"\astopped\x18\xae\x01 \x01(\bH\x01R\astopped\x88\x01\x01B\v\n" +
+	"\t_replicasB\n" +
+	"\n" +
+	"\b_stoppedJ\x04\b\b\x10\t\"D\n" +
 	"\x15UpdateServiceResponse\x12+\n" +
 	"\aservice\x18\x01 \x01(\v2\x11.shoal.v1.ServiceR\aservice\")\n" +
 	"\x13ListServicesRequest\x12\x12\n" +
@@ -32748,7 +33696,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06holder\x18\x04 \x01(\tR\x06holder\"C\n" +
 	"\x13RenewLeasesResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x03(\tR\agranted\x12\x12\n" +
-	"\x04over\x18\x02 \x03(\tR\x04over\"\x87\x03\n" +
+	"\x04over\x18\x02 \x03(\tR\x04over\"\xff\x03\n" +
 	"\x06Change\x12E\n" +
 	"\x0ecreate_network\x18\x01 \x01(\v2\x1e.shoal.v1.CreateNetworkRequestR\rcreateNetwork\x12/\n" +
 	"\vcreate_blob\x18\x02 \x01(\v2\x0e.shoal.v1.BlobR\n" +
@@ -32757,26 +33705,59 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0ecreate_service\x18\x04 \x01(\v2\x15.shoal.v1.ServiceSpecR\rcreateService\x12<\n" +
 	"\x0eupdate_service\x18\x05 \x01(\v2\x15.shoal.v1.ServiceSpecR\rupdateService\x12%\n" +
 	"\x0eremove_service\x18\x06 \x01(\tR\rremoveService\x12/\n" +
-	"\x06canary\x18_ \x01(\v2\x17.shoal.v1.CanaryRequestR\x06canary\"T\n" +
+	"\x06canary\x18_ \x01(\v2\x17.shoal.v1.CanaryRequestR\x06canary\x128\n" +
+	"\arequest\x18\a \x01(\v2\x1e.shoal.v1.UpdateServiceRequestR\arequest\x12<\n" +
+	"\vupdate_node\x18\b \x01(\v2\x1b.shoal.v1.UpdateNodeRequestR\n" +
+	"updateNode\"T\n" +
 	"\n" +
 	"DeployNeed\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02on\x18\x02 \x01(\tR\x02on\x12\x1c\n" +
-	"\tcondition\x18\x03 \x01(\tR\tcondition\"\x87\x02\n" +
+	"\tcondition\x18\x03 \x01(\tR\tcondition\"\xa7\x02\n" +
 	"\x11NoteDeployRequest\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x1a\n" +
 	"\brollback\x18\x03 \x01(\bR\brollback\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x1a\n" +
-	"\bservices\x18\x05 \x03(\tR\bservices\x12\x16\n" +
-	"\x06pruned\x18\x06 \x03(\tR\x06pruned\x12\x18\n" +
-	"\asecrets\x18\a \x03(\tR\asecrets\x12\x18\n" +
-	"\aconfigs\x18\b \x03(\tR\aconfigs\x12*\n" +
-	"\x05needs\x18\t \x03(\v2\x14.shoal.v1.DeployNeedR\x05needs\".\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\x12*\n" +
+	"\x05needs\x18\t \x03(\v2\x14.shoal.v1.DeployNeedR\x05needs\x12\x0e\n" +
+	"\x02to\x18\n" +
+	" \x01(\x05R\x02to\x12\x12\n" +
+	"\x04idle\x18\v \x01(\bR\x04idle\x12\x16\n" +
+	"\x06number\x18\f \x01(\x05R\x06number\x12\x18\n" +
+	"\aoutcome\x18\r \x01(\tR\aoutcome\x12\x16\n" +
+	"\x06reason\x18\x0e \x01(\tR\x06reason\x12\x12\n" +
+	"\x04made\x18\x0f \x01(\bR\x04madeJ\x04\b\x05\x10\t\"\\\n" +
 	"\x12NoteDeployResponse\x12\x18\n" +
-	"\awarning\x18\x01 \x01(\tR\awarning\"/\n" +
+	"\awarning\x18\x01 \x01(\tR\awarning\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x05R\x06number\x12\x14\n" +
+	"\x05stale\x18\x03 \x01(\bR\x05stale\">\n" +
+	"\x12ListDeploysRequest\x12\x14\n" +
+	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\"\x8d\x01\n" +
+	"\x13ListDeploysResponse\x12\x14\n" +
+	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12*\n" +
+	"\adeploys\x18\x03 \x03(\v2\x10.shoal.v1.DeployR\adeploys\x12\x1a\n" +
+	"\bnetworks\x18\x04 \x03(\tR\bnetworks\"\xed\x02\n" +
+	"\x06Deploy\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\x05R\x02to\x12\x16\n" +
+	"\x06author\x18\x04 \x01(\tR\x06author\x12\x19\n" +
+	"\bbegan_ms\x18\x05 \x01(\x03R\abeganMs\x12\x19\n" +
+	"\bended_ms\x18\x06 \x01(\x03R\aendedMs\x12\x18\n" +
+	"\aoutcome\x18\a \x01(\tR\aoutcome\x12\x16\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1c\n" +
+	"\trecovered\x18\t \x01(\bR\trecovered\x12\x18\n" +
+	"\achanged\x18\n" +
+	" \x03(\tR\achanged\x124\n" +
+	"\x06images\x18\v \x03(\v2\x1c.shoal.v1.Deploy.ImagesEntryR\x06images\x1a9\n" +
+	"\vImagesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x17ShowFormerDeployRequest\x12\x14\n" +
-	"\x05stack\x18\x01 \x01(\tR\x05stack\"\xa5\x02\n" +
+	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x05R\x02to\"\xcf\x02\n" +
 	"\x18ShowFormerDeployResponse\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x19\n" +
@@ -32785,16 +33766,32 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05added\x18\x05 \x03(\tR\x05added\x12$\n" +
 	"\x05blobs\x18\x06 \x03(\v2\x0e.shoal.v1.BlobR\x05blobs\x12*\n" +
 	"\x05needs\x18\a \x03(\v2\x14.shoal.v1.DeployNeedR\x05needs\x12#\n" +
-	"\rlost_networks\x18\b \x03(\tR\flostNetworks\"A\n" +
+	"\rlost_networks\x18\b \x03(\tR\flostNetworks\x12(\n" +
+	"\x06deploy\x18\t \x01(\v2\x10.shoal.v1.DeployR\x06deploy\"[\n" +
 	"\x13CheckChangesRequest\x12*\n" +
-	"\achanges\x18\x01 \x03(\v2\x10.shoal.v1.ChangeR\achanges\"\xce\x01\n" +
+	"\achanges\x18\x01 \x03(\v2\x10.shoal.v1.ChangeR\achanges\x12\x18\n" +
+	"\aeffects\x18\x02 \x01(\bR\aeffects\"\xb6\x02\n" +
+	"\aEffects\x12\x16\n" +
+	"\x06starts\x18\x01 \x01(\x05R\x06starts\x12\x14\n" +
+	"\x05stops\x18\x02 \x01(\x05R\x05stops\x12\x1a\n" +
+	"\breplaces\x18\x03 \x01(\x05R\breplaces\x12\x12\n" +
+	"\x04left\x18\x04 \x01(\x05R\x04left\x12\x16\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\x12.\n" +
+	"\x06policy\x18\x06 \x01(\v2\x16.shoal.v1.UpdateConfigR\x06policy\x12\x17\n" +
+	"\ano_node\x18\a \x01(\tR\x06noNode\x122\n" +
+	"\x05tasks\x18\b \x03(\v2\x1c.shoal.v1.Effects.TasksEntryR\x05tasks\x1a8\n" +
+	"\n" +
+	"TasksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfc\x01\n" +
 	"\x14CheckChangesResponse\x12?\n" +
-	"\aresults\x18\x01 \x03(\v2%.shoal.v1.CheckChangesResponse.ResultR\aresults\x1au\n" +
+	"\aresults\x18\x01 \x03(\v2%.shoal.v1.CheckChangesResponse.ResultR\aresults\x1a\xa2\x01\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12%\n" +
 	"\x0ereplaces_tasks\x18\x03 \x01(\bR\rreplacesTasks\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"w\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12+\n" +
+	"\aeffects\x18\x05 \x01(\v2\x11.shoal.v1.EffectsR\aeffects\"w\n" +
 	"\x12AssignmentsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06deltas\x18\x02 \x01(\bR\x06deltas\x12\x1f\n" +
@@ -32936,11 +33933,12 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x19\n" +
 	"\bsince_ms\x18\x03 \x01(\x03R\asinceMs\x12\x16\n" +
-	"\x06pulled\x18\x04 \x01(\bR\x06pulled\"V\n" +
+	"\x06pulled\x18\x04 \x01(\bR\x06pulled\"r\n" +
 	"\x0eReportResponse\x12\x1f\n" +
 	"\vwant_images\x18\x01 \x01(\bR\n" +
 	"wantImages\x12#\n" +
-	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\"\xd9\x02\n" +
+	"\rvolumes_index\x18\x02 \x01(\x04R\fvolumesIndex\x12\x1a\n" +
+	"\bupdating\x18\x03 \x03(\tR\bupdating\"\xd9\x02\n" +
 	"\x15CheckEndpointsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12=\n" +
 	"\x06claims\x18\x02 \x03(\v2%.shoal.v1.CheckEndpointsRequest.ClaimR\x06claims\x1a\xec\x01\n" +
@@ -33515,7 +34513,30 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x05at_ns\x18\x04 \x01(\x03R\x04atNs\x12\x12\n" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x14\n" +
 	"\x05ended\x18\x06 \x01(\bR\x05ended\x12\x14\n" +
-	"\x05begin\x18\a \x01(\bR\x05begin\"J\n" +
+	"\x05begin\x18\a \x01(\bR\x05begin\"\x91\x01\n" +
+	"\x0fReadLogsRequest\x12\x1a\n" +
+	"\bservices\x18\x01 \x03(\tR\bservices\x12\x12\n" +
+	"\x04tail\x18\x02 \x01(\x05R\x04tail\x12\x19\n" +
+	"\bsince_ns\x18\x03 \x01(\x03R\asinceNs\x12\x19\n" +
+	"\buntil_ns\x18\x04 \x01(\x03R\auntilNs\x12\x18\n" +
+	"\apattern\x18\x05 \x01(\tR\apattern\"\xc0\x03\n" +
+	"\x10ReadLogsResponse\x12;\n" +
+	"\asources\x18\x01 \x03(\v2!.shoal.v1.ReadLogsResponse.SourceR\asources\x125\n" +
+	"\x05lines\x18\x02 \x03(\v2\x1f.shoal.v1.ReadLogsResponse.LineR\x05lines\x12H\n" +
+	"\n" +
+	"dropped_ns\x18\x03 \x03(\v2).shoal.v1.ReadLogsResponse.DroppedNsEntryR\tdroppedNs\x1aO\n" +
+	"\x06Source\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aservice\x18\x02 \x01(\tR\aservice\x12\x17\n" +
+	"\alast_ns\x18\x03 \x01(\x03R\x06lastNs\x1a_\n" +
+	"\x04Line\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\rR\x06source\x12\x13\n" +
+	"\x05at_ns\x18\x02 \x01(\x03R\x04atNs\x12\x16\n" +
+	"\x06stderr\x18\x03 \x01(\bR\x06stderr\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\fR\x04text\x1a<\n" +
+	"\x0eDroppedNsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"J\n" +
 	"\n" +
 	"CopySource\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x10\n" +
@@ -33673,7 +34694,24 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06config\x18\x02 \x01(\fR\x06config\":\n" +
 	"\x10ImageLoadRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"+\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"C\n" +
+	"\x11ImagePartsRequest\x12\x18\n" +
+	"\adigests\x18\x01 \x03(\tR\adigests\x12\x14\n" +
+	"\x05image\x18\x02 \x01(\tR\x05image\"\xb4\x02\n" +
+	"\x12ImagePartsResponse\x12=\n" +
+	"\x05parts\x18\x01 \x03(\v2'.shoal.v1.ImagePartsResponse.PartsEntryR\x05parts\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x16\n" +
+	"\x06config\x18\x03 \x01(\tR\x06config\x1aR\n" +
+	"\x04Part\x12\x16\n" +
+	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x1e\n" +
+	"\n" +
+	"compressed\x18\x03 \x01(\bR\n" +
+	"compressed\x1a[\n" +
+	"\n" +
+	"PartsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x127\n" +
+	"\x05value\x18\x02 \x01(\v2!.shoal.v1.ImagePartsResponse.PartR\x05value:\x028\x01\"+\n" +
 	"\x11ImageLoadResponse\x12\x16\n" +
 	"\x06images\x18\x01 \x03(\tR\x06images\";\n" +
 	"\x0fImageTagRequest\x12\x14\n" +
@@ -33975,7 +35013,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\aoutside\x18\x01 \x03(\v2$.shoal.v1.EnableMeshResponse.OutsideR\aoutside\x1a/\n" +
 	"\aOutside\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03why\x18\x02 \x01(\tR\x03why2\x97<\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why2\xe3<\n" +
 	"\aControl\x12P\n" +
 	"\rCreateNetwork\x12\x1e.shoal.v1.CreateNetworkRequest\x1a\x1f.shoal.v1.CreateNetworkResponse\x12M\n" +
 	"\fListNetworks\x12\x1d.shoal.v1.ListNetworksRequest\x1a\x1e.shoal.v1.ListNetworksResponse\x12P\n" +
@@ -34034,7 +35072,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x0fProxyChallenges\x12 .shoal.v1.ProxyChallengesRequest\x1a!.shoal.v1.ProxyChallengesResponse\x12M\n" +
 	"\fCheckChanges\x12\x1d.shoal.v1.CheckChangesRequest\x1a\x1e.shoal.v1.CheckChangesResponse\x12G\n" +
 	"\n" +
-	"NoteDeploy\x12\x1b.shoal.v1.NoteDeployRequest\x1a\x1c.shoal.v1.NoteDeployResponse\x12Y\n" +
+	"NoteDeploy\x12\x1b.shoal.v1.NoteDeployRequest\x1a\x1c.shoal.v1.NoteDeployResponse\x12J\n" +
+	"\vListDeploys\x12\x1c.shoal.v1.ListDeploysRequest\x1a\x1d.shoal.v1.ListDeploysResponse\x12Y\n" +
 	"\x10ShowFormerDeploy\x12!.shoal.v1.ShowFormerDeployRequest\x1a\".shoal.v1.ShowFormerDeployResponse\x12D\n" +
 	"\tListNodes\x12\x1a.shoal.v1.ListNodesRequest\x1a\x1b.shoal.v1.ListNodesResponse\x12G\n" +
 	"\n" +
@@ -34093,7 +35132,7 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\rChangeOwnTask\x12\x1e.shoal.v1.ChangeOwnTaskRequest\x1a\x1f.shoal.v1.ChangeOwnTaskResponse\x12Y\n" +
 	"\x10ChangeOwnNetwork\x12!.shoal.v1.ChangeOwnNetworkRequest\x1a\".shoal.v1.ChangeOwnNetworkResponse\x12V\n" +
 	"\x0fListOwnNetworks\x12 .shoal.v1.ListOwnNetworksRequest\x1a!.shoal.v1.ListOwnNetworksResponse\x12Y\n" +
-	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xb6\x1a\n" +
+	"\x10NoteRemoteChange\x12!.shoal.v1.NoteRemoteChangeRequest\x1a\".shoal.v1.NoteRemoteChangeResponse2\xc4\x1b\n" +
 	"\x04Node\x12D\n" +
 	"\tImageList\x12\x1a.shoal.v1.ImageListRequest\x1a\x1b.shoal.v1.ImageListResponse\x12F\n" +
 	"\tImagePull\x12\x1a.shoal.v1.ImagePullRequest\x1a\x1b.shoal.v1.ImagePullResponse0\x01\x12F\n" +
@@ -34103,7 +35142,9 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\n" +
 	"ImagePrune\x12\x1b.shoal.v1.ImagePruneRequest\x1a\x1d.shoal.v1.ImageRemoveResponse\x12M\n" +
 	"\fImageInspect\x12\x1d.shoal.v1.ImageInspectRequest\x1a\x1e.shoal.v1.ImageInspectResponse\x12F\n" +
-	"\tImageLoad\x12\x1a.shoal.v1.ImageLoadRequest\x1a\x1b.shoal.v1.ImageLoadResponse(\x01\x12A\n" +
+	"\tImageLoad\x12\x1a.shoal.v1.ImageLoadRequest\x1a\x1b.shoal.v1.ImageLoadResponse(\x01\x12G\n" +
+	"\n" +
+	"ImageParts\x12\x1b.shoal.v1.ImagePartsRequest\x1a\x1c.shoal.v1.ImagePartsResponse\x12A\n" +
 	"\bImageTag\x12\x19.shoal.v1.ImageTagRequest\x1a\x1a.shoal.v1.ImageTagResponse\x12F\n" +
 	"\tImageSave\x12\x1a.shoal.v1.ImageSaveRequest\x1a\x1b.shoal.v1.ImageSaveResponse0\x01\x12H\n" +
 	"\n" +
@@ -34127,7 +35168,8 @@ const file_shoal_v1_shoal_proto_rawDesc = "" +
 	"\x06Signal\x12\x17.shoal.v1.SignalRequest\x1a\x18.shoal.v1.SignalResponse\x129\n" +
 	"\x04Copy\x12\x15.shoal.v1.CopyRequest\x1a\x16.shoal.v1.CopyResponse(\x010\x01\x12B\n" +
 	"\aForward\x12\x18.shoal.v1.ForwardRequest\x1a\x19.shoal.v1.ForwardResponse(\x010\x01\x127\n" +
-	"\x04Logs\x12\x15.shoal.v1.LogsRequest\x1a\x16.shoal.v1.LogsResponse0\x01\x125\n" +
+	"\x04Logs\x12\x15.shoal.v1.LogsRequest\x1a\x16.shoal.v1.LogsResponse0\x01\x12C\n" +
+	"\bReadLogs\x12\x19.shoal.v1.ReadLogsRequest\x1a\x1a.shoal.v1.ReadLogsResponse0\x01\x125\n" +
 	"\x04Wait\x12\x15.shoal.v1.WaitRequest\x1a\x16.shoal.v1.WaitResponse\x125\n" +
 	"\x04Kill\x12\x15.shoal.v1.KillRequest\x1a\x16.shoal.v1.KillResponse\x128\n" +
 	"\x05Pause\x12\x16.shoal.v1.PauseRequest\x1a\x17.shoal.v1.PauseResponse\x128\n" +
@@ -34174,7 +35216,7 @@ func file_shoal_v1_shoal_proto_rawDescGZIP() []byte {
 }
 
 var file_shoal_v1_shoal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 488)
+var file_shoal_v1_shoal_proto_msgTypes = make([]protoimpl.MessageInfo, 503)
 var file_shoal_v1_shoal_proto_goTypes = []any{
 	(ChangesResponse_Kind)(0),                 // 0: shoal.v1.ChangesResponse.Kind
 	(*Network)(nil),                           // 1: shoal.v1.Network
@@ -34409,278 +35451,293 @@ var file_shoal_v1_shoal_proto_goTypes = []any{
 	(*DeployNeed)(nil),                        // 230: shoal.v1.DeployNeed
 	(*NoteDeployRequest)(nil),                 // 231: shoal.v1.NoteDeployRequest
 	(*NoteDeployResponse)(nil),                // 232: shoal.v1.NoteDeployResponse
-	(*ShowFormerDeployRequest)(nil),           // 233: shoal.v1.ShowFormerDeployRequest
-	(*ShowFormerDeployResponse)(nil),          // 234: shoal.v1.ShowFormerDeployResponse
-	(*CheckChangesRequest)(nil),               // 235: shoal.v1.CheckChangesRequest
-	(*CheckChangesResponse)(nil),              // 236: shoal.v1.CheckChangesResponse
-	(*AssignmentsRequest)(nil),                // 237: shoal.v1.AssignmentsRequest
-	(*AssignmentsResponse)(nil),               // 238: shoal.v1.AssignmentsResponse
-	(*Trust)(nil),                             // 239: shoal.v1.Trust
-	(*GossipKey)(nil),                         // 240: shoal.v1.GossipKey
-	(*ReportRequest)(nil),                     // 241: shoal.v1.ReportRequest
-	(*HeldImage)(nil),                         // 242: shoal.v1.HeldImage
-	(*ReportResponse)(nil),                    // 243: shoal.v1.ReportResponse
-	(*CheckEndpointsRequest)(nil),             // 244: shoal.v1.CheckEndpointsRequest
-	(*CheckEndpointsResponse)(nil),            // 245: shoal.v1.CheckEndpointsResponse
-	(*ImageNeed)(nil),                         // 246: shoal.v1.ImageNeed
-	(*CheckImagesRequest)(nil),                // 247: shoal.v1.CheckImagesRequest
-	(*CheckImagesResponse)(nil),               // 248: shoal.v1.CheckImagesResponse
-	(*ListImageNeedsRequest)(nil),             // 249: shoal.v1.ListImageNeedsRequest
-	(*ListImageNeedsResponse)(nil),            // 250: shoal.v1.ListImageNeedsResponse
-	(*FindImageRequest)(nil),                  // 251: shoal.v1.FindImageRequest
-	(*FindImageResponse)(nil),                 // 252: shoal.v1.FindImageResponse
-	(*VolumeCopy)(nil),                        // 253: shoal.v1.VolumeCopy
-	(*VolumeMove)(nil),                        // 254: shoal.v1.VolumeMove
-	(*Standby)(nil),                           // 255: shoal.v1.Standby
-	(*StandbyReport)(nil),                     // 256: shoal.v1.StandbyReport
-	(*BackupStatus)(nil),                      // 257: shoal.v1.BackupStatus
-	(*SetManagersBackupRequest)(nil),          // 258: shoal.v1.SetManagersBackupRequest
-	(*SetManagersBackupResponse)(nil),         // 259: shoal.v1.SetManagersBackupResponse
-	(*RunBackupRequest)(nil),                  // 260: shoal.v1.RunBackupRequest
-	(*RunBackupResponse)(nil),                 // 261: shoal.v1.RunBackupResponse
-	(*ListBackupsRequest)(nil),                // 262: shoal.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),               // 263: shoal.v1.ListBackupsResponse
-	(*SavedBackup)(nil),                       // 264: shoal.v1.SavedBackup
-	(*RestoreBackupRequest)(nil),              // 265: shoal.v1.RestoreBackupRequest
-	(*RestoreBackupResponse)(nil),             // 266: shoal.v1.RestoreBackupResponse
-	(*VolumeWarning)(nil),                     // 267: shoal.v1.VolumeWarning
-	(*ListVolumesRequest)(nil),                // 268: shoal.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),               // 269: shoal.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),                 // 270: shoal.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),                // 271: shoal.v1.MoveVolumeResponse
-	(*SyncVolumesRequest)(nil),                // 272: shoal.v1.SyncVolumesRequest
-	(*SyncVolumesResponse)(nil),               // 273: shoal.v1.SyncVolumesResponse
-	(*RequestsRequest)(nil),                   // 274: shoal.v1.RequestsRequest
-	(*RequestsResponse)(nil),                  // 275: shoal.v1.RequestsResponse
-	(*RouteStatsRequest)(nil),                 // 276: shoal.v1.RouteStatsRequest
-	(*RouteStatsResponse)(nil),                // 277: shoal.v1.RouteStatsResponse
-	(*FlowsRequest)(nil),                      // 278: shoal.v1.FlowsRequest
-	(*FlowsResponse)(nil),                     // 279: shoal.v1.FlowsResponse
-	(*EvidenceRequest)(nil),                   // 280: shoal.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),                  // 281: shoal.v1.EvidenceResponse
-	(*SeenEnds)(nil),                          // 282: shoal.v1.SeenEnds
-	(*SeenConnection)(nil),                    // 283: shoal.v1.SeenConnection
-	(*SeenWay)(nil),                           // 284: shoal.v1.SeenWay
-	(*AttemptRequest)(nil),                    // 285: shoal.v1.AttemptRequest
-	(*AttemptResponse)(nil),                   // 286: shoal.v1.AttemptResponse
-	(*Flow)(nil),                              // 287: shoal.v1.Flow
-	(*TraceRequest)(nil),                      // 288: shoal.v1.TraceRequest
-	(*ProbeRequest)(nil),                      // 289: shoal.v1.ProbeRequest
-	(*ProbeResponse)(nil),                     // 290: shoal.v1.ProbeResponse
-	(*TraceTunnel)(nil),                       // 291: shoal.v1.TraceTunnel
-	(*TraceResponse)(nil),                     // 292: shoal.v1.TraceResponse
-	(*TasksRequest)(nil),                      // 293: shoal.v1.TasksRequest
-	(*TasksResponse)(nil),                     // 294: shoal.v1.TasksResponse
-	(*LocalTasksRequest)(nil),                 // 295: shoal.v1.LocalTasksRequest
-	(*LocalTasksResponse)(nil),                // 296: shoal.v1.LocalTasksResponse
-	(*LocalTask)(nil),                         // 297: shoal.v1.LocalTask
-	(*RecordEventRequest)(nil),                // 298: shoal.v1.RecordEventRequest
-	(*RecordEventResponse)(nil),               // 299: shoal.v1.RecordEventResponse
-	(*RegistryLoginRequest)(nil),              // 300: shoal.v1.RegistryLoginRequest
-	(*RegistryLoginResponse)(nil),             // 301: shoal.v1.RegistryLoginResponse
-	(*VolumeKeepRequest)(nil),                 // 302: shoal.v1.VolumeKeepRequest
-	(*VolumeKeepResponse)(nil),                // 303: shoal.v1.VolumeKeepResponse
-	(*StatsRequest)(nil),                      // 304: shoal.v1.StatsRequest
-	(*StatsResponse)(nil),                     // 305: shoal.v1.StatsResponse
-	(*KernelRequest)(nil),                     // 306: shoal.v1.KernelRequest
-	(*KernelResponse)(nil),                    // 307: shoal.v1.KernelResponse
-	(*ExecRequest)(nil),                       // 308: shoal.v1.ExecRequest
-	(*SignalRequest)(nil),                     // 309: shoal.v1.SignalRequest
-	(*SignalResponse)(nil),                    // 310: shoal.v1.SignalResponse
-	(*ExecResponse)(nil),                      // 311: shoal.v1.ExecResponse
-	(*LogsRequest)(nil),                       // 312: shoal.v1.LogsRequest
-	(*LogsResponse)(nil),                      // 313: shoal.v1.LogsResponse
-	(*CopySource)(nil),                        // 314: shoal.v1.CopySource
-	(*CopyRequest)(nil),                       // 315: shoal.v1.CopyRequest
-	(*CopyResponse)(nil),                      // 316: shoal.v1.CopyResponse
-	(*ForwardRequest)(nil),                    // 317: shoal.v1.ForwardRequest
-	(*ForwardResponse)(nil),                   // 318: shoal.v1.ForwardResponse
-	(*KillRequest)(nil),                       // 319: shoal.v1.KillRequest
-	(*KillResponse)(nil),                      // 320: shoal.v1.KillResponse
-	(*PauseRequest)(nil),                      // 321: shoal.v1.PauseRequest
-	(*PauseResponse)(nil),                     // 322: shoal.v1.PauseResponse
-	(*LimitRequest)(nil),                      // 323: shoal.v1.LimitRequest
-	(*LimitResponse)(nil),                     // 324: shoal.v1.LimitResponse
-	(*ChangesRequest)(nil),                    // 325: shoal.v1.ChangesRequest
-	(*ChangesResponse)(nil),                   // 326: shoal.v1.ChangesResponse
-	(*ExportRequest)(nil),                     // 327: shoal.v1.ExportRequest
-	(*ExportResponse)(nil),                    // 328: shoal.v1.ExportResponse
-	(*CommitRequest)(nil),                     // 329: shoal.v1.CommitRequest
-	(*CommitResponse)(nil),                    // 330: shoal.v1.CommitResponse
-	(*TopRequest)(nil),                        // 331: shoal.v1.TopRequest
-	(*TopResponse)(nil),                       // 332: shoal.v1.TopResponse
-	(*WaitRequest)(nil),                       // 333: shoal.v1.WaitRequest
-	(*WaitResponse)(nil),                      // 334: shoal.v1.WaitResponse
-	(*SaveSnapshotRequest)(nil),               // 335: shoal.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),              // 336: shoal.v1.SaveSnapshotResponse
-	(*Image)(nil),                             // 337: shoal.v1.Image
-	(*ImageListRequest)(nil),                  // 338: shoal.v1.ImageListRequest
-	(*ImageListResponse)(nil),                 // 339: shoal.v1.ImageListResponse
-	(*ImagePullRequest)(nil),                  // 340: shoal.v1.ImagePullRequest
-	(*ImagePullResponse)(nil),                 // 341: shoal.v1.ImagePullResponse
-	(*LayerProgress)(nil),                     // 342: shoal.v1.LayerProgress
-	(*ImagePushRequest)(nil),                  // 343: shoal.v1.ImagePushRequest
-	(*ImagePushResponse)(nil),                 // 344: shoal.v1.ImagePushResponse
-	(*ImageResolveRequest)(nil),               // 345: shoal.v1.ImageResolveRequest
-	(*ImageResolveResponse)(nil),              // 346: shoal.v1.ImageResolveResponse
-	(*ImageRemoveRequest)(nil),                // 347: shoal.v1.ImageRemoveRequest
-	(*ImagePruneRequest)(nil),                 // 348: shoal.v1.ImagePruneRequest
-	(*ImageRemoveResponse)(nil),               // 349: shoal.v1.ImageRemoveResponse
-	(*ImageInspectRequest)(nil),               // 350: shoal.v1.ImageInspectRequest
-	(*ImageInspectResponse)(nil),              // 351: shoal.v1.ImageInspectResponse
-	(*ImageLoadRequest)(nil),                  // 352: shoal.v1.ImageLoadRequest
-	(*ImageLoadResponse)(nil),                 // 353: shoal.v1.ImageLoadResponse
-	(*ImageTagRequest)(nil),                   // 354: shoal.v1.ImageTagRequest
-	(*ImageTagResponse)(nil),                  // 355: shoal.v1.ImageTagResponse
-	(*ImageSaveRequest)(nil),                  // 356: shoal.v1.ImageSaveRequest
-	(*ImageSaveResponse)(nil),                 // 357: shoal.v1.ImageSaveResponse
-	(*ImageFetchRequest)(nil),                 // 358: shoal.v1.ImageFetchRequest
-	(*ImageReadRequest)(nil),                  // 359: shoal.v1.ImageReadRequest
-	(*ImageReadResponse)(nil),                 // 360: shoal.v1.ImageReadResponse
-	(*Volume)(nil),                            // 361: shoal.v1.Volume
-	(*StatPathRequest)(nil),                   // 362: shoal.v1.StatPathRequest
-	(*StatPathResponse)(nil),                  // 363: shoal.v1.StatPathResponse
-	(*VolumeListRequest)(nil),                 // 364: shoal.v1.VolumeListRequest
-	(*VolumeListResponse)(nil),                // 365: shoal.v1.VolumeListResponse
-	(*VolumeCreateRequest)(nil),               // 366: shoal.v1.VolumeCreateRequest
-	(*VolumeCreateResponse)(nil),              // 367: shoal.v1.VolumeCreateResponse
-	(*VolumeRemoveRequest)(nil),               // 368: shoal.v1.VolumeRemoveRequest
-	(*VolumeRemoveResponse)(nil),              // 369: shoal.v1.VolumeRemoveResponse
-	(*VolumeExportRequest)(nil),               // 370: shoal.v1.VolumeExportRequest
-	(*VolumeExportResponse)(nil),              // 371: shoal.v1.VolumeExportResponse
-	(*VolumeImportRequest)(nil),               // 372: shoal.v1.VolumeImportRequest
-	(*VolumeImportResponse)(nil),              // 373: shoal.v1.VolumeImportResponse
-	(*VolumeReadRequest)(nil),                 // 374: shoal.v1.VolumeReadRequest
-	(*VolumeReadResponse)(nil),                // 375: shoal.v1.VolumeReadResponse
-	(*StandbyReadRequest)(nil),                // 376: shoal.v1.StandbyReadRequest
-	(*StandbyContents)(nil),                   // 377: shoal.v1.StandbyContents
-	(*StandbyReadResponse)(nil),               // 378: shoal.v1.StandbyReadResponse
-	(*ResticRequest)(nil),                     // 379: shoal.v1.ResticRequest
-	(*ResticResponse)(nil),                    // 380: shoal.v1.ResticResponse
-	(*RestoreSnapshotRequest)(nil),            // 381: shoal.v1.RestoreSnapshotRequest
-	(*UnlockRequest)(nil),                     // 382: shoal.v1.UnlockRequest
-	(*UnlockResponse)(nil),                    // 383: shoal.v1.UnlockResponse
-	(*InfoRequest)(nil),                       // 384: shoal.v1.InfoRequest
-	(*InfoResponse)(nil),                      // 385: shoal.v1.InfoResponse
-	(*Machine)(nil),                           // 386: shoal.v1.Machine
-	(*InitRequest)(nil),                       // 387: shoal.v1.InitRequest
-	(*InitResponse)(nil),                      // 388: shoal.v1.InitResponse
-	(*JoinRequest)(nil),                       // 389: shoal.v1.JoinRequest
-	(*JoinResponse)(nil),                      // 390: shoal.v1.JoinResponse
-	(*LeaveRequest)(nil),                      // 391: shoal.v1.LeaveRequest
-	(*LeaveResponse)(nil),                     // 392: shoal.v1.LeaveResponse
-	(*DoctorRequest)(nil),                     // 393: shoal.v1.DoctorRequest
-	(*DoctorResponse)(nil),                    // 394: shoal.v1.DoctorResponse
-	(*MeshNode)(nil),                          // 395: shoal.v1.MeshNode
-	(*Way)(nil),                               // 396: shoal.v1.Way
-	(*EnableMeshRequest)(nil),                 // 397: shoal.v1.EnableMeshRequest
-	(*EnableMeshResponse)(nil),                // 398: shoal.v1.EnableMeshResponse
-	nil,                                       // 399: shoal.v1.Network.LabelsEntry
-	nil,                                       // 400: shoal.v1.Network.OptionsEntry
-	nil,                                       // 401: shoal.v1.Network.ReservedEntry
-	nil,                                       // 402: shoal.v1.Network.IpamOptionsEntry
-	nil,                                       // 403: shoal.v1.Network.ConfigsEntry
-	nil,                                       // 404: shoal.v1.Network.ParentsEntry
-	nil,                                       // 405: shoal.v1.NetworkConfig.ReservedEntry
-	nil,                                       // 406: shoal.v1.NetworkConfig.OptionsEntry
-	(*LANReport_Device)(nil),                  // 407: shoal.v1.LANReport.Device
-	(*LANReport_Taken)(nil),                   // 408: shoal.v1.LANReport.Taken
-	nil,                                       // 409: shoal.v1.TaskSpec.LabelsEntry
-	nil,                                       // 410: shoal.v1.Blob.LabelsEntry
-	nil,                                       // 411: shoal.v1.Container.SysctlsEntry
-	nil,                                       // 412: shoal.v1.Mount.LabelsEntry
-	nil,                                       // 413: shoal.v1.Mount.DriverOptsEntry
-	nil,                                       // 414: shoal.v1.ServiceSpec.LabelsEntry
-	(*Runs_Run)(nil),                          // 415: shoal.v1.Runs.Run
-	(*Outside_Server)(nil),                    // 416: shoal.v1.Outside.Server
-	(*Outside_StandIn)(nil),                   // 417: shoal.v1.Outside.StandIn
-	(*Outside_FailedLookup)(nil),              // 418: shoal.v1.Outside.FailedLookup
-	(*ProxyCertificatesResponse_Host)(nil),    // 419: shoal.v1.ProxyCertificatesResponse.Host
-	nil,                                       // 420: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	(*ProxyChallengesResponse_Challenge)(nil), // 421: shoal.v1.ProxyChallengesResponse.Challenge
-	(*NameScope_Private)(nil),                 // 422: shoal.v1.NameScope.Private
-	nil,                                       // 423: shoal.v1.Cause.ArgsEntry
-	nil,                                       // 424: shoal.v1.NodeInfo.LabelsEntry
-	nil,                                       // 425: shoal.v1.NodeInfo.EngineLabelsEntry
-	nil,                                       // 426: shoal.v1.AskedNetwork.OptionsEntry
-	nil,                                       // 427: shoal.v1.User.QuotaEntry
-	nil,                                       // 428: shoal.v1.User.UsedEntry
-	nil,                                       // 429: shoal.v1.UpdateUserRequest.SetQuotaEntry
-	nil,                                       // 430: shoal.v1.CreateNetworkRequest.LabelsEntry
-	nil,                                       // 431: shoal.v1.CreateNetworkRequest.OptionsEntry
-	nil,                                       // 432: shoal.v1.CreateNetworkRequest.ReservedEntry
-	nil,                                       // 433: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
-	nil,                                       // 434: shoal.v1.Address.LabelsEntry
-	(*AddressStatus_Obstacle)(nil),            // 435: shoal.v1.AddressStatus.Obstacle
-	nil,                                       // 436: shoal.v1.Event.AttributesEntry
-	nil,                                       // 437: shoal.v1.Attached.LabelsEntry
-	nil,                                       // 438: shoal.v1.UpdateNodeRequest.SetLabelsEntry
-	nil,                                       // 439: shoal.v1.JoinNodeResponse.SubnetsEntry
-	(*ShowCAResponse_Root)(nil),               // 440: shoal.v1.ShowCAResponse.Root
-	nil,                                       // 441: shoal.v1.UpdateBlobRequest.LabelsEntry
-	(*CheckChangesResponse_Result)(nil),       // 442: shoal.v1.CheckChangesResponse.Result
-	(*AssignmentsResponse_Dismissal)(nil),     // 443: shoal.v1.AssignmentsResponse.Dismissal
-	(*AssignmentsResponse_Hosts)(nil),         // 444: shoal.v1.AssignmentsResponse.Hosts
-	nil,                                       // 445: shoal.v1.ReportRequest.TasksEntry
-	nil,                                       // 446: shoal.v1.ReportRequest.EngineLabelsEntry
-	nil,                                       // 447: shoal.v1.ReportRequest.EncryptingWaitsEntry
-	nil,                                       // 448: shoal.v1.ReportRequest.FindingsEntry
-	nil,                                       // 449: shoal.v1.ReportRequest.CanaryCountsEntry
-	nil,                                       // 450: shoal.v1.ReportRequest.MissedBackendsEntry
-	(*ReportRequest_Fault)(nil),               // 451: shoal.v1.ReportRequest.Fault
-	nil,                                       // 452: shoal.v1.ReportRequest.StorageEntry
-	(*CheckEndpointsRequest_Claim)(nil),       // 453: shoal.v1.CheckEndpointsRequest.Claim
-	(*ListVolumesResponse_Queued)(nil),        // 454: shoal.v1.ListVolumesResponse.Queued
-	(*ListVolumesResponse_Drained)(nil),       // 455: shoal.v1.ListVolumesResponse.Drained
-	(*SyncVolumesRequest_Step)(nil),           // 456: shoal.v1.SyncVolumesRequest.Step
-	(*SyncVolumesResponse_Guard)(nil),         // 457: shoal.v1.SyncVolumesResponse.Guard
-	(*SyncVolumesResponse_Image)(nil),         // 458: shoal.v1.SyncVolumesResponse.Image
-	(*RequestsResponse_Minute)(nil),           // 459: shoal.v1.RequestsResponse.Minute
-	(*RouteStatsResponse_Route)(nil),          // 460: shoal.v1.RouteStatsResponse.Route
-	nil,                                       // 461: shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	(*AttemptResponse_Result)(nil),            // 462: shoal.v1.AttemptResponse.Result
-	(*TraceResponse_Step)(nil),                // 463: shoal.v1.TraceResponse.Step
-	(*LocalTask_Check)(nil),                   // 464: shoal.v1.LocalTask.Check
-	nil,                                       // 465: shoal.v1.LocalTask.LogOptionsEntry
-	(*StatsResponse_Task)(nil),                // 466: shoal.v1.StatsResponse.Task
-	(*StatsResponse_Drop)(nil),                // 467: shoal.v1.StatsResponse.Drop
-	(*StatsResponse_Machine)(nil),             // 468: shoal.v1.StatsResponse.Machine
-	nil,                                       // 469: shoal.v1.StatsResponse.Task.MemoryStatEntry
-	(*KernelResponse_Backend)(nil),            // 470: shoal.v1.KernelResponse.Backend
-	(*KernelResponse_Server)(nil),             // 471: shoal.v1.KernelResponse.Server
-	(*ExecRequest_Start)(nil),                 // 472: shoal.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),                // 473: shoal.v1.ExecRequest.Resize
-	(*CopyRequest_Start)(nil),                 // 474: shoal.v1.CopyRequest.Start
-	(*ChangesResponse_Change)(nil),            // 475: shoal.v1.ChangesResponse.Change
-	nil,                                       // 476: shoal.v1.Image.LabelsEntry
-	nil,                                       // 477: shoal.v1.Volume.LabelsEntry
-	nil,                                       // 478: shoal.v1.Volume.OptionsEntry
-	nil,                                       // 479: shoal.v1.VolumeCreateRequest.LabelsEntry
-	nil,                                       // 480: shoal.v1.VolumeCreateRequest.OptionsEntry
-	nil,                                       // 481: shoal.v1.VolumeReadResponse.LabelsEntry
-	nil,                                       // 482: shoal.v1.StandbyReadRequest.HasEntry
-	nil,                                       // 483: shoal.v1.StandbyContents.LabelsEntry
-	(*StandbyReadResponse_Outcome)(nil),       // 484: shoal.v1.StandbyReadResponse.Outcome
-	nil,                                       // 485: shoal.v1.StandbyReadResponse.Outcome.HasEntry
-	(*DoctorResponse_Check)(nil),              // 486: shoal.v1.DoctorResponse.Check
-	(*DoctorResponse_Object)(nil),             // 487: shoal.v1.DoctorResponse.Object
-	(*EnableMeshResponse_Outside)(nil),        // 488: shoal.v1.EnableMeshResponse.Outside
+	(*ListDeploysRequest)(nil),                // 233: shoal.v1.ListDeploysRequest
+	(*ListDeploysResponse)(nil),               // 234: shoal.v1.ListDeploysResponse
+	(*Deploy)(nil),                            // 235: shoal.v1.Deploy
+	(*ShowFormerDeployRequest)(nil),           // 236: shoal.v1.ShowFormerDeployRequest
+	(*ShowFormerDeployResponse)(nil),          // 237: shoal.v1.ShowFormerDeployResponse
+	(*CheckChangesRequest)(nil),               // 238: shoal.v1.CheckChangesRequest
+	(*Effects)(nil),                           // 239: shoal.v1.Effects
+	(*CheckChangesResponse)(nil),              // 240: shoal.v1.CheckChangesResponse
+	(*AssignmentsRequest)(nil),                // 241: shoal.v1.AssignmentsRequest
+	(*AssignmentsResponse)(nil),               // 242: shoal.v1.AssignmentsResponse
+	(*Trust)(nil),                             // 243: shoal.v1.Trust
+	(*GossipKey)(nil),                         // 244: shoal.v1.GossipKey
+	(*ReportRequest)(nil),                     // 245: shoal.v1.ReportRequest
+	(*HeldImage)(nil),                         // 246: shoal.v1.HeldImage
+	(*ReportResponse)(nil),                    // 247: shoal.v1.ReportResponse
+	(*CheckEndpointsRequest)(nil),             // 248: shoal.v1.CheckEndpointsRequest
+	(*CheckEndpointsResponse)(nil),            // 249: shoal.v1.CheckEndpointsResponse
+	(*ImageNeed)(nil),                         // 250: shoal.v1.ImageNeed
+	(*CheckImagesRequest)(nil),                // 251: shoal.v1.CheckImagesRequest
+	(*CheckImagesResponse)(nil),               // 252: shoal.v1.CheckImagesResponse
+	(*ListImageNeedsRequest)(nil),             // 253: shoal.v1.ListImageNeedsRequest
+	(*ListImageNeedsResponse)(nil),            // 254: shoal.v1.ListImageNeedsResponse
+	(*FindImageRequest)(nil),                  // 255: shoal.v1.FindImageRequest
+	(*FindImageResponse)(nil),                 // 256: shoal.v1.FindImageResponse
+	(*VolumeCopy)(nil),                        // 257: shoal.v1.VolumeCopy
+	(*VolumeMove)(nil),                        // 258: shoal.v1.VolumeMove
+	(*Standby)(nil),                           // 259: shoal.v1.Standby
+	(*StandbyReport)(nil),                     // 260: shoal.v1.StandbyReport
+	(*BackupStatus)(nil),                      // 261: shoal.v1.BackupStatus
+	(*SetManagersBackupRequest)(nil),          // 262: shoal.v1.SetManagersBackupRequest
+	(*SetManagersBackupResponse)(nil),         // 263: shoal.v1.SetManagersBackupResponse
+	(*RunBackupRequest)(nil),                  // 264: shoal.v1.RunBackupRequest
+	(*RunBackupResponse)(nil),                 // 265: shoal.v1.RunBackupResponse
+	(*ListBackupsRequest)(nil),                // 266: shoal.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),               // 267: shoal.v1.ListBackupsResponse
+	(*SavedBackup)(nil),                       // 268: shoal.v1.SavedBackup
+	(*RestoreBackupRequest)(nil),              // 269: shoal.v1.RestoreBackupRequest
+	(*RestoreBackupResponse)(nil),             // 270: shoal.v1.RestoreBackupResponse
+	(*VolumeWarning)(nil),                     // 271: shoal.v1.VolumeWarning
+	(*ListVolumesRequest)(nil),                // 272: shoal.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),               // 273: shoal.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),                 // 274: shoal.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),                // 275: shoal.v1.MoveVolumeResponse
+	(*SyncVolumesRequest)(nil),                // 276: shoal.v1.SyncVolumesRequest
+	(*SyncVolumesResponse)(nil),               // 277: shoal.v1.SyncVolumesResponse
+	(*RequestsRequest)(nil),                   // 278: shoal.v1.RequestsRequest
+	(*RequestsResponse)(nil),                  // 279: shoal.v1.RequestsResponse
+	(*RouteStatsRequest)(nil),                 // 280: shoal.v1.RouteStatsRequest
+	(*RouteStatsResponse)(nil),                // 281: shoal.v1.RouteStatsResponse
+	(*FlowsRequest)(nil),                      // 282: shoal.v1.FlowsRequest
+	(*FlowsResponse)(nil),                     // 283: shoal.v1.FlowsResponse
+	(*EvidenceRequest)(nil),                   // 284: shoal.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),                  // 285: shoal.v1.EvidenceResponse
+	(*SeenEnds)(nil),                          // 286: shoal.v1.SeenEnds
+	(*SeenConnection)(nil),                    // 287: shoal.v1.SeenConnection
+	(*SeenWay)(nil),                           // 288: shoal.v1.SeenWay
+	(*AttemptRequest)(nil),                    // 289: shoal.v1.AttemptRequest
+	(*AttemptResponse)(nil),                   // 290: shoal.v1.AttemptResponse
+	(*Flow)(nil),                              // 291: shoal.v1.Flow
+	(*TraceRequest)(nil),                      // 292: shoal.v1.TraceRequest
+	(*ProbeRequest)(nil),                      // 293: shoal.v1.ProbeRequest
+	(*ProbeResponse)(nil),                     // 294: shoal.v1.ProbeResponse
+	(*TraceTunnel)(nil),                       // 295: shoal.v1.TraceTunnel
+	(*TraceResponse)(nil),                     // 296: shoal.v1.TraceResponse
+	(*TasksRequest)(nil),                      // 297: shoal.v1.TasksRequest
+	(*TasksResponse)(nil),                     // 298: shoal.v1.TasksResponse
+	(*LocalTasksRequest)(nil),                 // 299: shoal.v1.LocalTasksRequest
+	(*LocalTasksResponse)(nil),                // 300: shoal.v1.LocalTasksResponse
+	(*LocalTask)(nil),                         // 301: shoal.v1.LocalTask
+	(*RecordEventRequest)(nil),                // 302: shoal.v1.RecordEventRequest
+	(*RecordEventResponse)(nil),               // 303: shoal.v1.RecordEventResponse
+	(*RegistryLoginRequest)(nil),              // 304: shoal.v1.RegistryLoginRequest
+	(*RegistryLoginResponse)(nil),             // 305: shoal.v1.RegistryLoginResponse
+	(*VolumeKeepRequest)(nil),                 // 306: shoal.v1.VolumeKeepRequest
+	(*VolumeKeepResponse)(nil),                // 307: shoal.v1.VolumeKeepResponse
+	(*StatsRequest)(nil),                      // 308: shoal.v1.StatsRequest
+	(*StatsResponse)(nil),                     // 309: shoal.v1.StatsResponse
+	(*KernelRequest)(nil),                     // 310: shoal.v1.KernelRequest
+	(*KernelResponse)(nil),                    // 311: shoal.v1.KernelResponse
+	(*ExecRequest)(nil),                       // 312: shoal.v1.ExecRequest
+	(*SignalRequest)(nil),                     // 313: shoal.v1.SignalRequest
+	(*SignalResponse)(nil),                    // 314: shoal.v1.SignalResponse
+	(*ExecResponse)(nil),                      // 315: shoal.v1.ExecResponse
+	(*LogsRequest)(nil),                       // 316: shoal.v1.LogsRequest
+	(*LogsResponse)(nil),                      // 317: shoal.v1.LogsResponse
+	(*ReadLogsRequest)(nil),                   // 318: shoal.v1.ReadLogsRequest
+	(*ReadLogsResponse)(nil),                  // 319: shoal.v1.ReadLogsResponse
+	(*CopySource)(nil),                        // 320: shoal.v1.CopySource
+	(*CopyRequest)(nil),                       // 321: shoal.v1.CopyRequest
+	(*CopyResponse)(nil),                      // 322: shoal.v1.CopyResponse
+	(*ForwardRequest)(nil),                    // 323: shoal.v1.ForwardRequest
+	(*ForwardResponse)(nil),                   // 324: shoal.v1.ForwardResponse
+	(*KillRequest)(nil),                       // 325: shoal.v1.KillRequest
+	(*KillResponse)(nil),                      // 326: shoal.v1.KillResponse
+	(*PauseRequest)(nil),                      // 327: shoal.v1.PauseRequest
+	(*PauseResponse)(nil),                     // 328: shoal.v1.PauseResponse
+	(*LimitRequest)(nil),                      // 329: shoal.v1.LimitRequest
+	(*LimitResponse)(nil),                     // 330: shoal.v1.LimitResponse
+	(*ChangesRequest)(nil),                    // 331: shoal.v1.ChangesRequest
+	(*ChangesResponse)(nil),                   // 332: shoal.v1.ChangesResponse
+	(*ExportRequest)(nil),                     // 333: shoal.v1.ExportRequest
+	(*ExportResponse)(nil),                    // 334: shoal.v1.ExportResponse
+	(*CommitRequest)(nil),                     // 335: shoal.v1.CommitRequest
+	(*CommitResponse)(nil),                    // 336: shoal.v1.CommitResponse
+	(*TopRequest)(nil),                        // 337: shoal.v1.TopRequest
+	(*TopResponse)(nil),                       // 338: shoal.v1.TopResponse
+	(*WaitRequest)(nil),                       // 339: shoal.v1.WaitRequest
+	(*WaitResponse)(nil),                      // 340: shoal.v1.WaitResponse
+	(*SaveSnapshotRequest)(nil),               // 341: shoal.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),              // 342: shoal.v1.SaveSnapshotResponse
+	(*Image)(nil),                             // 343: shoal.v1.Image
+	(*ImageListRequest)(nil),                  // 344: shoal.v1.ImageListRequest
+	(*ImageListResponse)(nil),                 // 345: shoal.v1.ImageListResponse
+	(*ImagePullRequest)(nil),                  // 346: shoal.v1.ImagePullRequest
+	(*ImagePullResponse)(nil),                 // 347: shoal.v1.ImagePullResponse
+	(*LayerProgress)(nil),                     // 348: shoal.v1.LayerProgress
+	(*ImagePushRequest)(nil),                  // 349: shoal.v1.ImagePushRequest
+	(*ImagePushResponse)(nil),                 // 350: shoal.v1.ImagePushResponse
+	(*ImageResolveRequest)(nil),               // 351: shoal.v1.ImageResolveRequest
+	(*ImageResolveResponse)(nil),              // 352: shoal.v1.ImageResolveResponse
+	(*ImageRemoveRequest)(nil),                // 353: shoal.v1.ImageRemoveRequest
+	(*ImagePruneRequest)(nil),                 // 354: shoal.v1.ImagePruneRequest
+	(*ImageRemoveResponse)(nil),               // 355: shoal.v1.ImageRemoveResponse
+	(*ImageInspectRequest)(nil),               // 356: shoal.v1.ImageInspectRequest
+	(*ImageInspectResponse)(nil),              // 357: shoal.v1.ImageInspectResponse
+	(*ImageLoadRequest)(nil),                  // 358: shoal.v1.ImageLoadRequest
+	(*ImagePartsRequest)(nil),                 // 359: shoal.v1.ImagePartsRequest
+	(*ImagePartsResponse)(nil),                // 360: shoal.v1.ImagePartsResponse
+	(*ImageLoadResponse)(nil),                 // 361: shoal.v1.ImageLoadResponse
+	(*ImageTagRequest)(nil),                   // 362: shoal.v1.ImageTagRequest
+	(*ImageTagResponse)(nil),                  // 363: shoal.v1.ImageTagResponse
+	(*ImageSaveRequest)(nil),                  // 364: shoal.v1.ImageSaveRequest
+	(*ImageSaveResponse)(nil),                 // 365: shoal.v1.ImageSaveResponse
+	(*ImageFetchRequest)(nil),                 // 366: shoal.v1.ImageFetchRequest
+	(*ImageReadRequest)(nil),                  // 367: shoal.v1.ImageReadRequest
+	(*ImageReadResponse)(nil),                 // 368: shoal.v1.ImageReadResponse
+	(*Volume)(nil),                            // 369: shoal.v1.Volume
+	(*StatPathRequest)(nil),                   // 370: shoal.v1.StatPathRequest
+	(*StatPathResponse)(nil),                  // 371: shoal.v1.StatPathResponse
+	(*VolumeListRequest)(nil),                 // 372: shoal.v1.VolumeListRequest
+	(*VolumeListResponse)(nil),                // 373: shoal.v1.VolumeListResponse
+	(*VolumeCreateRequest)(nil),               // 374: shoal.v1.VolumeCreateRequest
+	(*VolumeCreateResponse)(nil),              // 375: shoal.v1.VolumeCreateResponse
+	(*VolumeRemoveRequest)(nil),               // 376: shoal.v1.VolumeRemoveRequest
+	(*VolumeRemoveResponse)(nil),              // 377: shoal.v1.VolumeRemoveResponse
+	(*VolumeExportRequest)(nil),               // 378: shoal.v1.VolumeExportRequest
+	(*VolumeExportResponse)(nil),              // 379: shoal.v1.VolumeExportResponse
+	(*VolumeImportRequest)(nil),               // 380: shoal.v1.VolumeImportRequest
+	(*VolumeImportResponse)(nil),              // 381: shoal.v1.VolumeImportResponse
+	(*VolumeReadRequest)(nil),                 // 382: shoal.v1.VolumeReadRequest
+	(*VolumeReadResponse)(nil),                // 383: shoal.v1.VolumeReadResponse
+	(*StandbyReadRequest)(nil),                // 384: shoal.v1.StandbyReadRequest
+	(*StandbyContents)(nil),                   // 385: shoal.v1.StandbyContents
+	(*StandbyReadResponse)(nil),               // 386: shoal.v1.StandbyReadResponse
+	(*ResticRequest)(nil),                     // 387: shoal.v1.ResticRequest
+	(*ResticResponse)(nil),                    // 388: shoal.v1.ResticResponse
+	(*RestoreSnapshotRequest)(nil),            // 389: shoal.v1.RestoreSnapshotRequest
+	(*UnlockRequest)(nil),                     // 390: shoal.v1.UnlockRequest
+	(*UnlockResponse)(nil),                    // 391: shoal.v1.UnlockResponse
+	(*InfoRequest)(nil),                       // 392: shoal.v1.InfoRequest
+	(*InfoResponse)(nil),                      // 393: shoal.v1.InfoResponse
+	(*Machine)(nil),                           // 394: shoal.v1.Machine
+	(*InitRequest)(nil),                       // 395: shoal.v1.InitRequest
+	(*InitResponse)(nil),                      // 396: shoal.v1.InitResponse
+	(*JoinRequest)(nil),                       // 397: shoal.v1.JoinRequest
+	(*JoinResponse)(nil),                      // 398: shoal.v1.JoinResponse
+	(*LeaveRequest)(nil),                      // 399: shoal.v1.LeaveRequest
+	(*LeaveResponse)(nil),                     // 400: shoal.v1.LeaveResponse
+	(*DoctorRequest)(nil),                     // 401: shoal.v1.DoctorRequest
+	(*DoctorResponse)(nil),                    // 402: shoal.v1.DoctorResponse
+	(*MeshNode)(nil),                          // 403: shoal.v1.MeshNode
+	(*Way)(nil),                               // 404: shoal.v1.Way
+	(*EnableMeshRequest)(nil),                 // 405: shoal.v1.EnableMeshRequest
+	(*EnableMeshResponse)(nil),                // 406: shoal.v1.EnableMeshResponse
+	nil,                                       // 407: shoal.v1.Network.LabelsEntry
+	nil,                                       // 408: shoal.v1.Network.OptionsEntry
+	nil,                                       // 409: shoal.v1.Network.ReservedEntry
+	nil,                                       // 410: shoal.v1.Network.IpamOptionsEntry
+	nil,                                       // 411: shoal.v1.Network.ConfigsEntry
+	nil,                                       // 412: shoal.v1.Network.ParentsEntry
+	nil,                                       // 413: shoal.v1.NetworkConfig.ReservedEntry
+	nil,                                       // 414: shoal.v1.NetworkConfig.OptionsEntry
+	(*LANReport_Device)(nil),                  // 415: shoal.v1.LANReport.Device
+	(*LANReport_Taken)(nil),                   // 416: shoal.v1.LANReport.Taken
+	nil,                                       // 417: shoal.v1.TaskSpec.LabelsEntry
+	nil,                                       // 418: shoal.v1.Blob.LabelsEntry
+	nil,                                       // 419: shoal.v1.Container.SysctlsEntry
+	nil,                                       // 420: shoal.v1.Mount.LabelsEntry
+	nil,                                       // 421: shoal.v1.Mount.DriverOptsEntry
+	nil,                                       // 422: shoal.v1.ServiceSpec.LabelsEntry
+	(*Runs_Run)(nil),                          // 423: shoal.v1.Runs.Run
+	(*Outside_Server)(nil),                    // 424: shoal.v1.Outside.Server
+	(*Outside_StandIn)(nil),                   // 425: shoal.v1.Outside.StandIn
+	(*Outside_FailedLookup)(nil),              // 426: shoal.v1.Outside.FailedLookup
+	(*ProxyCertificatesResponse_Host)(nil),    // 427: shoal.v1.ProxyCertificatesResponse.Host
+	nil,                                       // 428: shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	(*ProxyChallengesResponse_Challenge)(nil), // 429: shoal.v1.ProxyChallengesResponse.Challenge
+	(*NameScope_Private)(nil),                 // 430: shoal.v1.NameScope.Private
+	nil,                                       // 431: shoal.v1.Cause.ArgsEntry
+	nil,                                       // 432: shoal.v1.NodeInfo.LabelsEntry
+	nil,                                       // 433: shoal.v1.NodeInfo.EngineLabelsEntry
+	nil,                                       // 434: shoal.v1.AskedNetwork.OptionsEntry
+	nil,                                       // 435: shoal.v1.User.QuotaEntry
+	nil,                                       // 436: shoal.v1.User.UsedEntry
+	nil,                                       // 437: shoal.v1.UpdateUserRequest.SetQuotaEntry
+	nil,                                       // 438: shoal.v1.CreateNetworkRequest.LabelsEntry
+	nil,                                       // 439: shoal.v1.CreateNetworkRequest.OptionsEntry
+	nil,                                       // 440: shoal.v1.CreateNetworkRequest.ReservedEntry
+	nil,                                       // 441: shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	nil,                                       // 442: shoal.v1.Address.LabelsEntry
+	(*AddressStatus_Obstacle)(nil),            // 443: shoal.v1.AddressStatus.Obstacle
+	nil,                                       // 444: shoal.v1.Event.AttributesEntry
+	nil,                                       // 445: shoal.v1.Attached.LabelsEntry
+	nil,                                       // 446: shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	nil,                                       // 447: shoal.v1.JoinNodeResponse.SubnetsEntry
+	(*ShowCAResponse_Root)(nil),               // 448: shoal.v1.ShowCAResponse.Root
+	nil,                                       // 449: shoal.v1.UpdateBlobRequest.LabelsEntry
+	nil,                                       // 450: shoal.v1.Deploy.ImagesEntry
+	nil,                                       // 451: shoal.v1.Effects.TasksEntry
+	(*CheckChangesResponse_Result)(nil),       // 452: shoal.v1.CheckChangesResponse.Result
+	(*AssignmentsResponse_Dismissal)(nil),     // 453: shoal.v1.AssignmentsResponse.Dismissal
+	(*AssignmentsResponse_Hosts)(nil),         // 454: shoal.v1.AssignmentsResponse.Hosts
+	nil,                                       // 455: shoal.v1.ReportRequest.TasksEntry
+	nil,                                       // 456: shoal.v1.ReportRequest.EngineLabelsEntry
+	nil,                                       // 457: shoal.v1.ReportRequest.EncryptingWaitsEntry
+	nil,                                       // 458: shoal.v1.ReportRequest.FindingsEntry
+	nil,                                       // 459: shoal.v1.ReportRequest.CanaryCountsEntry
+	nil,                                       // 460: shoal.v1.ReportRequest.MissedBackendsEntry
+	(*ReportRequest_Fault)(nil),               // 461: shoal.v1.ReportRequest.Fault
+	nil,                                       // 462: shoal.v1.ReportRequest.StorageEntry
+	(*CheckEndpointsRequest_Claim)(nil),       // 463: shoal.v1.CheckEndpointsRequest.Claim
+	(*ListVolumesResponse_Queued)(nil),        // 464: shoal.v1.ListVolumesResponse.Queued
+	(*ListVolumesResponse_Drained)(nil),       // 465: shoal.v1.ListVolumesResponse.Drained
+	(*SyncVolumesRequest_Step)(nil),           // 466: shoal.v1.SyncVolumesRequest.Step
+	(*SyncVolumesResponse_Guard)(nil),         // 467: shoal.v1.SyncVolumesResponse.Guard
+	(*SyncVolumesResponse_Image)(nil),         // 468: shoal.v1.SyncVolumesResponse.Image
+	(*RequestsResponse_Minute)(nil),           // 469: shoal.v1.RequestsResponse.Minute
+	(*RouteStatsResponse_Route)(nil),          // 470: shoal.v1.RouteStatsResponse.Route
+	nil,                                       // 471: shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	(*AttemptResponse_Result)(nil),            // 472: shoal.v1.AttemptResponse.Result
+	(*TraceResponse_Step)(nil),                // 473: shoal.v1.TraceResponse.Step
+	(*LocalTask_Check)(nil),                   // 474: shoal.v1.LocalTask.Check
+	nil,                                       // 475: shoal.v1.LocalTask.LogOptionsEntry
+	(*StatsResponse_Task)(nil),                // 476: shoal.v1.StatsResponse.Task
+	(*StatsResponse_Drop)(nil),                // 477: shoal.v1.StatsResponse.Drop
+	(*StatsResponse_Machine)(nil),             // 478: shoal.v1.StatsResponse.Machine
+	nil,                                       // 479: shoal.v1.StatsResponse.Task.MemoryStatEntry
+	(*KernelResponse_Backend)(nil),            // 480: shoal.v1.KernelResponse.Backend
+	(*KernelResponse_Server)(nil),             // 481: shoal.v1.KernelResponse.Server
+	(*ExecRequest_Start)(nil),                 // 482: shoal.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),                // 483: shoal.v1.ExecRequest.Resize
+	(*ReadLogsResponse_Source)(nil),           // 484: shoal.v1.ReadLogsResponse.Source
+	(*ReadLogsResponse_Line)(nil),             // 485: shoal.v1.ReadLogsResponse.Line
+	nil,                                       // 486: shoal.v1.ReadLogsResponse.DroppedNsEntry
+	(*CopyRequest_Start)(nil),                 // 487: shoal.v1.CopyRequest.Start
+	(*ChangesResponse_Change)(nil),            // 488: shoal.v1.ChangesResponse.Change
+	nil,                                       // 489: shoal.v1.Image.LabelsEntry
+	(*ImagePartsResponse_Part)(nil),           // 490: shoal.v1.ImagePartsResponse.Part
+	nil,                                       // 491: shoal.v1.ImagePartsResponse.PartsEntry
+	nil,                                       // 492: shoal.v1.Volume.LabelsEntry
+	nil,                                       // 493: shoal.v1.Volume.OptionsEntry
+	nil,                                       // 494: shoal.v1.VolumeCreateRequest.LabelsEntry
+	nil,                                       // 495: shoal.v1.VolumeCreateRequest.OptionsEntry
+	nil,                                       // 496: shoal.v1.VolumeReadResponse.LabelsEntry
+	nil,                                       // 497: shoal.v1.StandbyReadRequest.HasEntry
+	nil,                                       // 498: shoal.v1.StandbyContents.LabelsEntry
+	(*StandbyReadResponse_Outcome)(nil),       // 499: shoal.v1.StandbyReadResponse.Outcome
+	nil,                                       // 500: shoal.v1.StandbyReadResponse.Outcome.HasEntry
+	(*DoctorResponse_Check)(nil),              // 501: shoal.v1.DoctorResponse.Check
+	(*DoctorResponse_Object)(nil),             // 502: shoal.v1.DoctorResponse.Object
+	(*EnableMeshResponse_Outside)(nil),        // 503: shoal.v1.EnableMeshResponse.Outside
 }
 var file_shoal_v1_shoal_proto_depIdxs = []int32{
-	399, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
-	400, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
-	401, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
-	402, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
-	403, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
-	404, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
+	407, // 0: shoal.v1.Network.labels:type_name -> shoal.v1.Network.LabelsEntry
+	408, // 1: shoal.v1.Network.options:type_name -> shoal.v1.Network.OptionsEntry
+	409, // 2: shoal.v1.Network.reserved:type_name -> shoal.v1.Network.ReservedEntry
+	410, // 3: shoal.v1.Network.ipam_options:type_name -> shoal.v1.Network.IpamOptionsEntry
+	411, // 4: shoal.v1.Network.configs:type_name -> shoal.v1.Network.ConfigsEntry
+	412, // 5: shoal.v1.Network.parents:type_name -> shoal.v1.Network.ParentsEntry
 	81,  // 6: shoal.v1.Network.asked:type_name -> shoal.v1.AskedNetwork
-	405, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
-	406, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
+	413, // 7: shoal.v1.NetworkConfig.reserved:type_name -> shoal.v1.NetworkConfig.ReservedEntry
+	414, // 8: shoal.v1.NetworkConfig.options:type_name -> shoal.v1.NetworkConfig.OptionsEntry
 	116, // 9: shoal.v1.ConfigureNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
-	407, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
-	408, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
+	415, // 10: shoal.v1.LANReport.devices:type_name -> shoal.v1.LANReport.Device
+	416, // 11: shoal.v1.LANReport.taken:type_name -> shoal.v1.LANReport.Taken
 	9,   // 12: shoal.v1.RotateEncryptionResponse.encryption:type_name -> shoal.v1.Encryption
-	409, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
+	417, // 13: shoal.v1.TaskSpec.labels:type_name -> shoal.v1.TaskSpec.LabelsEntry
 	19,  // 14: shoal.v1.TaskSpec.health:type_name -> shoal.v1.HealthCheck
 	17,  // 15: shoal.v1.TaskSpec.container:type_name -> shoal.v1.Container
 	16,  // 16: shoal.v1.TaskSpec.resources:type_name -> shoal.v1.Resources
@@ -34688,12 +35745,12 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	14,  // 18: shoal.v1.TaskSpec.configs:type_name -> shoal.v1.BlobRef
 	13,  // 19: shoal.v1.TaskSpec.log:type_name -> shoal.v1.LogConfig
 	11,  // 20: shoal.v1.TaskSpec.owner:type_name -> shoal.v1.Owner
-	410, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
+	418, // 21: shoal.v1.Blob.labels:type_name -> shoal.v1.Blob.LabelsEntry
 	18,  // 22: shoal.v1.Container.mounts:type_name -> shoal.v1.Mount
-	411, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
-	412, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
-	413, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
-	414, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
+	419, // 23: shoal.v1.Container.sysctls:type_name -> shoal.v1.Container.SysctlsEntry
+	420, // 24: shoal.v1.Mount.labels:type_name -> shoal.v1.Mount.LabelsEntry
+	421, // 25: shoal.v1.Mount.driver_opts:type_name -> shoal.v1.Mount.DriverOptsEntry
+	422, // 26: shoal.v1.ServiceSpec.labels:type_name -> shoal.v1.ServiceSpec.LabelsEntry
 	10,  // 27: shoal.v1.ServiceSpec.networks:type_name -> shoal.v1.NetworkAttachment
 	12,  // 28: shoal.v1.ServiceSpec.task:type_name -> shoal.v1.TaskSpec
 	20,  // 29: shoal.v1.ServiceSpec.ports:type_name -> shoal.v1.Port
@@ -34703,9 +35760,9 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	47,  // 33: shoal.v1.ServiceSpec.balance:type_name -> shoal.v1.Balance
 	22,  // 34: shoal.v1.ServiceSpec.volumes:type_name -> shoal.v1.VolumeSettings
 	23,  // 35: shoal.v1.VolumeSettings.backup:type_name -> shoal.v1.Backup
-	415, // 36: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
-	416, // 37: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
-	418, // 38: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
+	423, // 36: shoal.v1.Runs.last:type_name -> shoal.v1.Runs.Run
+	424, // 37: shoal.v1.Outside.servers:type_name -> shoal.v1.Outside.Server
+	426, // 38: shoal.v1.Outside.failed_lookups:type_name -> shoal.v1.Outside.FailedLookup
 	28,  // 39: shoal.v1.Proxy.closed:type_name -> shoal.v1.ClosedPath
 	27,  // 40: shoal.v1.RouteInfo.route:type_name -> shoal.v1.Route
 	32,  // 41: shoal.v1.RouteInfo.certificate:type_name -> shoal.v1.CertificateInfo
@@ -34715,8 +35772,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	30,  // 45: shoal.v1.ShowProxyResponse.issuer:type_name -> shoal.v1.Issuer
 	29,  // 46: shoal.v1.UpdateProxyRequest.proxy:type_name -> shoal.v1.Proxy
 	30,  // 47: shoal.v1.UpdateProxyRequest.issuer:type_name -> shoal.v1.Issuer
-	419, // 48: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
-	421, // 49: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
+	427, // 48: shoal.v1.ProxyCertificatesResponse.hosts:type_name -> shoal.v1.ProxyCertificatesResponse.Host
+	429, // 49: shoal.v1.ProxyChallengesResponse.challenges:type_name -> shoal.v1.ProxyChallengesResponse.Challenge
 	21,  // 50: shoal.v1.Canary.spec:type_name -> shoal.v1.ServiceSpec
 	50,  // 51: shoal.v1.Canary.old:type_name -> shoal.v1.CanaryCounts
 	50,  // 52: shoal.v1.Canary.new:type_name -> shoal.v1.CanaryCounts
@@ -34732,8 +35789,8 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	26,  // 62: shoal.v1.Service.slot_addrs:type_name -> shoal.v1.SlotAddrs
 	25,  // 63: shoal.v1.Service.outside:type_name -> shoal.v1.Outside
 	24,  // 64: shoal.v1.Service.runs:type_name -> shoal.v1.Runs
-	422, // 65: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
-	423, // 66: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
+	430, // 65: shoal.v1.NameScope.private:type_name -> shoal.v1.NameScope.Private
+	431, // 66: shoal.v1.Cause.args:type_name -> shoal.v1.Cause.ArgsEntry
 	56,  // 67: shoal.v1.NodeFault.cause:type_name -> shoal.v1.Cause
 	56,  // 68: shoal.v1.TaskStatus.cause:type_name -> shoal.v1.Cause
 	62,  // 69: shoal.v1.TaskStorage.mounts:type_name -> shoal.v1.Storage
@@ -34746,13 +35803,13 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	57,  // 76: shoal.v1.Task.finding:type_name -> shoal.v1.Finding
 	62,  // 77: shoal.v1.Task.inherited:type_name -> shoal.v1.Storage
 	56,  // 78: shoal.v1.CutOff.cause:type_name -> shoal.v1.Cause
-	424, // 79: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
-	425, // 80: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
+	432, // 79: shoal.v1.NodeInfo.labels:type_name -> shoal.v1.NodeInfo.LabelsEntry
+	433, // 80: shoal.v1.NodeInfo.engine_labels:type_name -> shoal.v1.NodeInfo.EngineLabelsEntry
 	6,   // 81: shoal.v1.NodeInfo.encryption_keys:type_name -> shoal.v1.EncryptionKey
 	57,  // 82: shoal.v1.NodeInfo.findings:type_name -> shoal.v1.Finding
 	65,  // 83: shoal.v1.NodeInfo.cut_off:type_name -> shoal.v1.CutOff
-	395, // 84: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
-	396, // 85: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
+	403, // 84: shoal.v1.NodeInfo.mesh:type_name -> shoal.v1.MeshNode
+	404, // 85: shoal.v1.NodeInfo.ways:type_name -> shoal.v1.Way
 	67,  // 86: shoal.v1.ShowClusterResponse.cluster:type_name -> shoal.v1.Cluster
 	68,  // 87: shoal.v1.ShowClusterResponse.settings:type_name -> shoal.v1.ClusterSettings
 	82,  // 88: shoal.v1.ShowClusterResponse.remote_change:type_name -> shoal.v1.RemoteChange
@@ -34768,18 +35825,18 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	116, // 98: shoal.v1.ChangeOwnNetworkRequest.create:type_name -> shoal.v1.CreateNetworkRequest
 	1,   // 99: shoal.v1.ChangeOwnNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 100: shoal.v1.ListOwnNetworksResponse.networks:type_name -> shoal.v1.Network
-	426, // 101: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
+	434, // 101: shoal.v1.AskedNetwork.options:type_name -> shoal.v1.AskedNetwork.OptionsEntry
 	82,  // 102: shoal.v1.NoteRemoteChangeRequest.change:type_name -> shoal.v1.RemoteChange
 	87,  // 103: shoal.v1.User.keys:type_name -> shoal.v1.UserKey
-	427, // 104: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
-	428, // 105: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
+	435, // 104: shoal.v1.User.quota:type_name -> shoal.v1.User.QuotaEntry
+	436, // 105: shoal.v1.User.used:type_name -> shoal.v1.User.UsedEntry
 	85,  // 106: shoal.v1.CreateUserRequest.user:type_name -> shoal.v1.User
 	86,  // 107: shoal.v1.CreateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
 	85,  // 108: shoal.v1.CreateUserResponse.user:type_name -> shoal.v1.User
 	98,  // 109: shoal.v1.CreateUserResponse.credential:type_name -> shoal.v1.Login
 	85,  // 110: shoal.v1.UpdateUserRequest.user:type_name -> shoal.v1.User
 	86,  // 111: shoal.v1.UpdateUserRequest.credential:type_name -> shoal.v1.CredentialRequest
-	429, // 112: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
+	437, // 112: shoal.v1.UpdateUserRequest.set_quota:type_name -> shoal.v1.UpdateUserRequest.SetQuotaEntry
 	85,  // 113: shoal.v1.UpdateUserResponse.user:type_name -> shoal.v1.User
 	98,  // 114: shoal.v1.UpdateUserResponse.credential:type_name -> shoal.v1.Login
 	85,  // 115: shoal.v1.ListUsersResponse.users:type_name -> shoal.v1.User
@@ -34799,17 +35856,17 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	64,  // 129: shoal.v1.ReadViewResponse.tasks:type_name -> shoal.v1.Task
 	1,   // 130: shoal.v1.ReadViewResponse.networks:type_name -> shoal.v1.Network
 	66,  // 131: shoal.v1.ReadViewResponse.nodes:type_name -> shoal.v1.NodeInfo
-	430, // 132: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
-	431, // 133: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
-	432, // 134: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
-	433, // 135: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
+	438, // 132: shoal.v1.CreateNetworkRequest.labels:type_name -> shoal.v1.CreateNetworkRequest.LabelsEntry
+	439, // 133: shoal.v1.CreateNetworkRequest.options:type_name -> shoal.v1.CreateNetworkRequest.OptionsEntry
+	440, // 134: shoal.v1.CreateNetworkRequest.reserved:type_name -> shoal.v1.CreateNetworkRequest.ReservedEntry
+	441, // 135: shoal.v1.CreateNetworkRequest.ipam_options:type_name -> shoal.v1.CreateNetworkRequest.IpamOptionsEntry
 	81,  // 136: shoal.v1.CreateNetworkRequest.asked:type_name -> shoal.v1.AskedNetwork
 	1,   // 137: shoal.v1.CreateNetworkResponse.network:type_name -> shoal.v1.Network
 	1,   // 138: shoal.v1.ListNetworksResponse.networks:type_name -> shoal.v1.Network
 	1,   // 139: shoal.v1.EncryptNetworkResponse.network:type_name -> shoal.v1.Network
-	434, // 140: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
+	442, // 140: shoal.v1.Address.labels:type_name -> shoal.v1.Address.LabelsEntry
 	129, // 141: shoal.v1.Address.status:type_name -> shoal.v1.AddressStatus
-	435, // 142: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
+	443, // 142: shoal.v1.AddressStatus.obstacles:type_name -> shoal.v1.AddressStatus.Obstacle
 	128, // 143: shoal.v1.CreateAddressRequest.address:type_name -> shoal.v1.Address
 	128, // 144: shoal.v1.CreateAddressResponse.address:type_name -> shoal.v1.Address
 	128, // 145: shoal.v1.UpdateAddressRequest.address:type_name -> shoal.v1.Address
@@ -34821,15 +35878,15 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	54,  // 151: shoal.v1.ConnectNetworkResponse.service:type_name -> shoal.v1.Service
 	64,  // 152: shoal.v1.DisconnectNetworkResponse.task:type_name -> shoal.v1.Task
 	54,  // 153: shoal.v1.DisconnectNetworkResponse.service:type_name -> shoal.v1.Service
-	268, // 154: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
+	272, // 154: shoal.v1.WatchRequest.volumes:type_name -> shoal.v1.ListVolumesRequest
 	137, // 155: shoal.v1.WatchRequest.addresses:type_name -> shoal.v1.ListAddressesRequest
 	187, // 156: shoal.v1.WatchRequest.nodes:type_name -> shoal.v1.ListNodesRequest
 	54,  // 157: shoal.v1.WatchResponse.services:type_name -> shoal.v1.Service
 	64,  // 158: shoal.v1.WatchResponse.tasks:type_name -> shoal.v1.Task
-	269, // 159: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
+	273, // 159: shoal.v1.WatchResponse.volumes:type_name -> shoal.v1.ListVolumesResponse
 	138, // 160: shoal.v1.WatchResponse.addresses:type_name -> shoal.v1.ListAddressesResponse
 	188, // 161: shoal.v1.WatchResponse.nodes:type_name -> shoal.v1.ListNodesResponse
-	436, // 162: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
+	444, // 162: shoal.v1.Event.attributes:type_name -> shoal.v1.Event.AttributesEntry
 	56,  // 163: shoal.v1.Event.cause:type_name -> shoal.v1.Cause
 	21,  // 164: shoal.v1.CreateServiceRequest.spec:type_name -> shoal.v1.ServiceSpec
 	54,  // 165: shoal.v1.CreateServiceResponse.service:type_name -> shoal.v1.Service
@@ -34857,32 +35914,32 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	174, // 187: shoal.v1.ChangeAttachedRequest.rename:type_name -> shoal.v1.RenameTaskRequest
 	176, // 188: shoal.v1.ChangeAttachedRequest.update:type_name -> shoal.v1.UpdateTaskRequest
 	64,  // 189: shoal.v1.ChangeAttachedResponse.task:type_name -> shoal.v1.Task
-	437, // 190: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
+	445, // 190: shoal.v1.Attached.labels:type_name -> shoal.v1.Attached.LabelsEntry
 	10,  // 191: shoal.v1.Attached.networks:type_name -> shoal.v1.NetworkAttachment
 	64,  // 192: shoal.v1.UpdateTaskResponse.task:type_name -> shoal.v1.Task
 	66,  // 193: shoal.v1.ListNodesResponse.nodes:type_name -> shoal.v1.NodeInfo
-	438, // 194: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
+	446, // 194: shoal.v1.UpdateNodeRequest.set_labels:type_name -> shoal.v1.UpdateNodeRequest.SetLabelsEntry
 	66,  // 195: shoal.v1.UpdateNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	66,  // 196: shoal.v1.JoinNodeRequest.node:type_name -> shoal.v1.NodeInfo
 	67,  // 197: shoal.v1.JoinNodeResponse.cluster:type_name -> shoal.v1.Cluster
 	66,  // 198: shoal.v1.JoinNodeResponse.node:type_name -> shoal.v1.NodeInfo
 	66,  // 199: shoal.v1.JoinNodeResponse.managers:type_name -> shoal.v1.NodeInfo
 	197, // 200: shoal.v1.JoinNodeResponse.certificate:type_name -> shoal.v1.Certificate
-	239, // 201: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
+	243, // 201: shoal.v1.JoinNodeResponse.trust:type_name -> shoal.v1.Trust
 	200, // 202: shoal.v1.JoinNodeResponse.lock:type_name -> shoal.v1.Lock
 	66,  // 203: shoal.v1.JoinNodeResponse.relays:type_name -> shoal.v1.NodeInfo
-	439, // 204: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
+	447, // 204: shoal.v1.JoinNodeResponse.subnets:type_name -> shoal.v1.JoinNodeResponse.SubnetsEntry
 	1,   // 205: shoal.v1.AdoptRequest.networks:type_name -> shoal.v1.Network
 	64,  // 206: shoal.v1.AdoptRequest.tasks:type_name -> shoal.v1.Task
 	64,  // 207: shoal.v1.AdoptResponse.tasks:type_name -> shoal.v1.Task
 	197, // 208: shoal.v1.RenewCertificateResponse.certificate:type_name -> shoal.v1.Certificate
 	200, // 209: shoal.v1.RenewCertificateResponse.lock:type_name -> shoal.v1.Lock
 	66,  // 210: shoal.v1.ShowTokenResponse.managers:type_name -> shoal.v1.NodeInfo
-	440, // 211: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
-	440, // 212: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
+	448, // 211: shoal.v1.ShowCAResponse.root:type_name -> shoal.v1.ShowCAResponse.Root
+	448, // 212: shoal.v1.ShowCAResponse.old:type_name -> shoal.v1.ShowCAResponse.Root
 	15,  // 213: shoal.v1.CreateBlobRequest.blob:type_name -> shoal.v1.Blob
 	15,  // 214: shoal.v1.CreateBlobResponse.blob:type_name -> shoal.v1.Blob
-	441, // 215: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
+	449, // 215: shoal.v1.UpdateBlobRequest.labels:type_name -> shoal.v1.UpdateBlobRequest.LabelsEntry
 	15,  // 216: shoal.v1.UpdateBlobResponse.blob:type_name -> shoal.v1.Blob
 	15,  // 217: shoal.v1.ReplaceBlobRequest.blob:type_name -> shoal.v1.Blob
 	15,  // 218: shoal.v1.ReplaceBlobResponse.blob:type_name -> shoal.v1.Blob
@@ -34894,465 +35951,484 @@ var file_shoal_v1_shoal_proto_depIdxs = []int32{
 	21,  // 224: shoal.v1.Change.create_service:type_name -> shoal.v1.ServiceSpec
 	21,  // 225: shoal.v1.Change.update_service:type_name -> shoal.v1.ServiceSpec
 	51,  // 226: shoal.v1.Change.canary:type_name -> shoal.v1.CanaryRequest
-	230, // 227: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
-	21,  // 228: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
-	15,  // 229: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
-	230, // 230: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
-	229, // 231: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
-	442, // 232: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
-	64,  // 233: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
-	1,   // 234: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
-	54,  // 235: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
-	66,  // 236: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
-	67,  // 237: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
-	29,  // 238: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
-	239, // 239: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
-	444, // 240: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
-	128, // 241: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
-	443, // 242: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
-	240, // 243: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
-	9,   // 244: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
-	445, // 245: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
-	451, // 246: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
-	446, // 247: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
-	6,   // 248: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
-	447, // 249: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
-	242, // 250: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
-	448, // 251: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
-	449, // 252: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
-	5,   // 253: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
-	130, // 254: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
-	450, // 255: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
-	451, // 256: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
-	395, // 257: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
-	396, // 258: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
-	452, // 259: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
-	453, // 260: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
-	246, // 261: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
-	246, // 262: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
-	256, // 263: shoal.v1.Standby.report:type_name -> shoal.v1.StandbyReport
-	23,  // 264: shoal.v1.BackupStatus.backup:type_name -> shoal.v1.Backup
-	23,  // 265: shoal.v1.SetManagersBackupRequest.backup:type_name -> shoal.v1.Backup
-	23,  // 266: shoal.v1.ListBackupsRequest.from:type_name -> shoal.v1.Backup
-	264, // 267: shoal.v1.ListBackupsResponse.backups:type_name -> shoal.v1.SavedBackup
-	23,  // 268: shoal.v1.RestoreBackupRequest.from:type_name -> shoal.v1.Backup
-	264, // 269: shoal.v1.RestoreBackupResponse.restored:type_name -> shoal.v1.SavedBackup
-	253, // 270: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
-	254, // 271: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	267, // 272: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
-	455, // 273: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
-	454, // 274: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
-	255, // 275: shoal.v1.ListVolumesResponse.standbys:type_name -> shoal.v1.Standby
-	257, // 276: shoal.v1.ListVolumesResponse.backups:type_name -> shoal.v1.BackupStatus
-	254, // 277: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
-	253, // 278: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
-	456, // 279: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
-	256, // 280: shoal.v1.SyncVolumesRequest.standbys:type_name -> shoal.v1.StandbyReport
-	254, // 281: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
-	458, // 282: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
-	457, // 283: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
-	253, // 284: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
-	458, // 285: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
-	255, // 286: shoal.v1.SyncVolumesResponse.standbys:type_name -> shoal.v1.Standby
-	459, // 287: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
-	460, // 288: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
-	287, // 289: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
-	284, // 290: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
-	283, // 291: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
-	284, // 292: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
-	282, // 293: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
-	463, // 294: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
-	463, // 295: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
-	283, // 296: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
-	462, // 297: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
-	291, // 298: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
-	57,  // 299: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
-	463, // 300: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
-	291, // 301: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
-	56,  // 302: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
-	64,  // 303: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
-	297, // 304: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
-	1,   // 305: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
-	64,  // 306: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
-	464, // 307: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
-	56,  // 308: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
-	465, // 309: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
-	157, // 310: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
-	466, // 311: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
-	467, // 312: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
-	468, // 313: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
-	471, // 314: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
-	472, // 315: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
-	473, // 316: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
-	474, // 317: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
-	314, // 318: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
-	56,  // 319: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
-	16,  // 320: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
-	475, // 321: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
-	60,  // 322: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
-	476, // 323: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
-	337, // 324: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
-	342, // 325: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
-	56,  // 326: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
-	342, // 327: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
-	337, // 328: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
-	477, // 329: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
-	478, // 330: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
-	361, // 331: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
-	253, // 332: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
-	479, // 333: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
-	480, // 334: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
-	361, // 335: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
-	481, // 336: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
-	482, // 337: shoal.v1.StandbyReadRequest.has:type_name -> shoal.v1.StandbyReadRequest.HasEntry
-	483, // 338: shoal.v1.StandbyContents.labels:type_name -> shoal.v1.StandbyContents.LabelsEntry
-	484, // 339: shoal.v1.StandbyReadResponse.outcome:type_name -> shoal.v1.StandbyReadResponse.Outcome
-	264, // 340: shoal.v1.ResticResponse.backups:type_name -> shoal.v1.SavedBackup
-	66,  // 341: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
-	386, // 342: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
-	66,  // 343: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
-	66,  // 344: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
-	66,  // 345: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
-	66,  // 346: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
-	486, // 347: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
-	487, // 348: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
-	488, // 349: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
-	2,   // 350: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
-	417, // 351: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
-	420, // 352: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
-	60,  // 353: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
-	57,  // 354: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
-	50,  // 355: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
-	56,  // 356: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
-	63,  // 357: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
-	461, // 358: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
-	469, // 359: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
-	470, // 360: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
-	314, // 361: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
-	0,   // 362: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
-	377, // 363: shoal.v1.StandbyReadRequest.HasEntry.value:type_name -> shoal.v1.StandbyContents
-	485, // 364: shoal.v1.StandbyReadResponse.Outcome.has:type_name -> shoal.v1.StandbyReadResponse.Outcome.HasEntry
-	377, // 365: shoal.v1.StandbyReadResponse.Outcome.HasEntry.value:type_name -> shoal.v1.StandbyContents
-	56,  // 366: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
-	116, // 367: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
-	118, // 368: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
-	120, // 369: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
-	122, // 370: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
-	124, // 371: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
-	150, // 372: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
-	152, // 373: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
-	131, // 374: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
-	133, // 375: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
-	135, // 376: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
-	137, // 377: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
-	139, // 378: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
-	142, // 379: shoal.v1.Control.CreateReceiver:input_type -> shoal.v1.CreateReceiverRequest
-	144, // 380: shoal.v1.Control.ListReceivers:input_type -> shoal.v1.ListReceiversRequest
-	146, // 381: shoal.v1.Control.TestReceiver:input_type -> shoal.v1.TestReceiverRequest
-	148, // 382: shoal.v1.Control.RemoveReceiver:input_type -> shoal.v1.RemoveReceiverRequest
-	158, // 383: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
-	160, // 384: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
-	162, // 385: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
-	164, // 386: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
-	166, // 387: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
-	168, // 388: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
-	170, // 389: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
-	172, // 390: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
-	174, // 391: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
-	176, // 392: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
-	215, // 393: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
-	217, // 394: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
-	219, // 395: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
-	221, // 396: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
-	223, // 397: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
-	225, // 398: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
-	227, // 399: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
-	268, // 400: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
-	270, // 401: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
-	258, // 402: shoal.v1.Control.SetManagersBackup:input_type -> shoal.v1.SetManagersBackupRequest
-	260, // 403: shoal.v1.Control.RunBackup:input_type -> shoal.v1.RunBackupRequest
-	262, // 404: shoal.v1.Control.ListBackups:input_type -> shoal.v1.ListBackupsRequest
-	265, // 405: shoal.v1.Control.RestoreBackup:input_type -> shoal.v1.RestoreBackupRequest
-	33,  // 406: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
-	35,  // 407: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
-	37,  // 408: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
-	39,  // 409: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
-	41,  // 410: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
-	43,  // 411: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
-	45,  // 412: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
-	235, // 413: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
-	231, // 414: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
-	233, // 415: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
-	187, // 416: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
-	189, // 417: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
-	191, // 418: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
-	156, // 419: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
-	154, // 420: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
-	69,  // 421: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
-	73,  // 422: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
-	397, // 423: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
-	203, // 424: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
-	205, // 425: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
-	207, // 426: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
-	211, // 427: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
-	7,   // 428: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
-	126, // 429: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
-	71,  // 430: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
-	209, // 431: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
-	335, // 432: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
-	88,  // 433: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
-	90,  // 434: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
-	92,  // 435: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
-	94,  // 436: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
-	96,  // 437: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
-	97,  // 438: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
-	99,  // 439: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
-	101, // 440: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
-	107, // 441: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
-	103, // 442: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
-	109, // 443: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
-	111, // 444: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
-	114, // 445: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
-	198, // 446: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
-	201, // 447: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
-	193, // 448: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
-	195, // 449: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
-	213, // 450: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
-	237, // 451: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
-	241, // 452: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
-	244, // 453: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
-	251, // 454: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
-	247, // 455: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
-	249, // 456: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
-	272, // 457: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
-	177, // 458: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
-	179, // 459: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
-	181, // 460: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
-	3,   // 461: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
-	183, // 462: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
-	75,  // 463: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
-	77,  // 464: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
-	79,  // 465: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
-	83,  // 466: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
-	338, // 467: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
-	340, // 468: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
-	343, // 469: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
-	345, // 470: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
-	347, // 471: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
-	348, // 472: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
-	350, // 473: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
-	352, // 474: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
-	354, // 475: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
-	356, // 476: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
-	358, // 477: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
-	359, // 478: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
-	300, // 479: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
-	302, // 480: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
-	362, // 481: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
-	364, // 482: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
-	366, // 483: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
-	368, // 484: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
-	370, // 485: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
-	372, // 486: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
-	374, // 487: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
-	376, // 488: shoal.v1.Node.StandbyRead:input_type -> shoal.v1.StandbyReadRequest
-	379, // 489: shoal.v1.Node.Restic:input_type -> shoal.v1.ResticRequest
-	308, // 490: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
-	309, // 491: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
-	315, // 492: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
-	317, // 493: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
-	312, // 494: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
-	333, // 495: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
-	319, // 496: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
-	321, // 497: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
-	323, // 498: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
-	325, // 499: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
-	327, // 500: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
-	329, // 501: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
-	331, // 502: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
-	293, // 503: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
-	295, // 504: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
-	156, // 505: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
-	298, // 506: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
-	304, // 507: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
-	306, // 508: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
-	288, // 509: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
-	289, // 510: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
-	278, // 511: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
-	280, // 512: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
-	285, // 513: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
-	274, // 514: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
-	276, // 515: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
-	393, // 516: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
-	384, // 517: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
-	387, // 518: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
-	389, // 519: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
-	391, // 520: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
-	393, // 521: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
-	382, // 522: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
-	381, // 523: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
-	117, // 524: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
-	119, // 525: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
-	121, // 526: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
-	123, // 527: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
-	125, // 528: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
-	151, // 529: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
-	153, // 530: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
-	132, // 531: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
-	134, // 532: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
-	136, // 533: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
-	138, // 534: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
-	140, // 535: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
-	143, // 536: shoal.v1.Control.CreateReceiver:output_type -> shoal.v1.CreateReceiverResponse
-	145, // 537: shoal.v1.Control.ListReceivers:output_type -> shoal.v1.ListReceiversResponse
-	147, // 538: shoal.v1.Control.TestReceiver:output_type -> shoal.v1.TestReceiverResponse
-	149, // 539: shoal.v1.Control.RemoveReceiver:output_type -> shoal.v1.RemoveReceiverResponse
-	159, // 540: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
-	161, // 541: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
-	163, // 542: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
-	165, // 543: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
-	167, // 544: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
-	169, // 545: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
-	171, // 546: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
-	173, // 547: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
-	175, // 548: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
-	186, // 549: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
-	216, // 550: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
-	218, // 551: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
-	220, // 552: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
-	222, // 553: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
-	224, // 554: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
-	226, // 555: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
-	228, // 556: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
-	269, // 557: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
-	271, // 558: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
-	259, // 559: shoal.v1.Control.SetManagersBackup:output_type -> shoal.v1.SetManagersBackupResponse
-	261, // 560: shoal.v1.Control.RunBackup:output_type -> shoal.v1.RunBackupResponse
-	263, // 561: shoal.v1.Control.ListBackups:output_type -> shoal.v1.ListBackupsResponse
-	266, // 562: shoal.v1.Control.RestoreBackup:output_type -> shoal.v1.RestoreBackupResponse
-	34,  // 563: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
-	36,  // 564: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
-	38,  // 565: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
-	40,  // 566: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
-	42,  // 567: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
-	44,  // 568: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
-	46,  // 569: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
-	236, // 570: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
-	232, // 571: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
-	234, // 572: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
-	188, // 573: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
-	190, // 574: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
-	192, // 575: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
-	157, // 576: shoal.v1.Control.Events:output_type -> shoal.v1.Event
-	155, // 577: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
-	70,  // 578: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
-	74,  // 579: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
-	398, // 580: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
-	204, // 581: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
-	206, // 582: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
-	208, // 583: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
-	212, // 584: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
-	8,   // 585: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
-	127, // 586: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
-	72,  // 587: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
-	210, // 588: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
-	336, // 589: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
-	89,  // 590: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
-	91,  // 591: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
-	93,  // 592: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
-	95,  // 593: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
-	98,  // 594: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
-	98,  // 595: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
-	100, // 596: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
-	102, // 597: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
-	108, // 598: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
-	104, // 599: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
-	110, // 600: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
-	112, // 601: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
-	115, // 602: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
-	199, // 603: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
-	202, // 604: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
-	194, // 605: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
-	196, // 606: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
-	214, // 607: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
-	238, // 608: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
-	243, // 609: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
-	245, // 610: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
-	252, // 611: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
-	248, // 612: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
-	250, // 613: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
-	273, // 614: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
-	178, // 615: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
-	180, // 616: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
-	182, // 617: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
-	4,   // 618: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
-	184, // 619: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
-	76,  // 620: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
-	78,  // 621: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
-	80,  // 622: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
-	84,  // 623: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
-	339, // 624: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
-	341, // 625: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
-	344, // 626: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
-	346, // 627: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
-	349, // 628: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
-	349, // 629: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
-	351, // 630: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
-	353, // 631: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
-	355, // 632: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
-	357, // 633: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
-	341, // 634: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
-	360, // 635: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
-	301, // 636: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
-	303, // 637: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
-	363, // 638: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
-	365, // 639: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
-	367, // 640: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
-	369, // 641: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
-	371, // 642: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
-	373, // 643: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
-	375, // 644: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
-	378, // 645: shoal.v1.Node.StandbyRead:output_type -> shoal.v1.StandbyReadResponse
-	380, // 646: shoal.v1.Node.Restic:output_type -> shoal.v1.ResticResponse
-	311, // 647: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
-	310, // 648: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
-	316, // 649: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
-	318, // 650: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
-	313, // 651: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
-	334, // 652: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
-	320, // 653: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
-	322, // 654: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
-	324, // 655: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
-	326, // 656: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
-	328, // 657: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
-	330, // 658: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
-	332, // 659: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
-	294, // 660: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
-	296, // 661: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
-	157, // 662: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
-	299, // 663: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
-	305, // 664: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
-	307, // 665: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
-	292, // 666: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
-	290, // 667: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
-	279, // 668: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
-	281, // 669: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
-	286, // 670: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
-	275, // 671: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
-	277, // 672: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
-	394, // 673: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
-	385, // 674: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
-	388, // 675: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
-	390, // 676: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
-	392, // 677: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
-	394, // 678: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
-	383, // 679: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
-	388, // 680: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
-	524, // [524:681] is the sub-list for method output_type
-	367, // [367:524] is the sub-list for method input_type
-	367, // [367:367] is the sub-list for extension type_name
-	367, // [367:367] is the sub-list for extension extendee
-	0,   // [0:367] is the sub-list for field type_name
+	160, // 227: shoal.v1.Change.request:type_name -> shoal.v1.UpdateServiceRequest
+	189, // 228: shoal.v1.Change.update_node:type_name -> shoal.v1.UpdateNodeRequest
+	230, // 229: shoal.v1.NoteDeployRequest.needs:type_name -> shoal.v1.DeployNeed
+	235, // 230: shoal.v1.ListDeploysResponse.deploys:type_name -> shoal.v1.Deploy
+	450, // 231: shoal.v1.Deploy.images:type_name -> shoal.v1.Deploy.ImagesEntry
+	21,  // 232: shoal.v1.ShowFormerDeployResponse.services:type_name -> shoal.v1.ServiceSpec
+	15,  // 233: shoal.v1.ShowFormerDeployResponse.blobs:type_name -> shoal.v1.Blob
+	230, // 234: shoal.v1.ShowFormerDeployResponse.needs:type_name -> shoal.v1.DeployNeed
+	235, // 235: shoal.v1.ShowFormerDeployResponse.deploy:type_name -> shoal.v1.Deploy
+	229, // 236: shoal.v1.CheckChangesRequest.changes:type_name -> shoal.v1.Change
+	48,  // 237: shoal.v1.Effects.policy:type_name -> shoal.v1.UpdateConfig
+	451, // 238: shoal.v1.Effects.tasks:type_name -> shoal.v1.Effects.TasksEntry
+	452, // 239: shoal.v1.CheckChangesResponse.results:type_name -> shoal.v1.CheckChangesResponse.Result
+	64,  // 240: shoal.v1.AssignmentsResponse.tasks:type_name -> shoal.v1.Task
+	1,   // 241: shoal.v1.AssignmentsResponse.networks:type_name -> shoal.v1.Network
+	54,  // 242: shoal.v1.AssignmentsResponse.services:type_name -> shoal.v1.Service
+	66,  // 243: shoal.v1.AssignmentsResponse.nodes:type_name -> shoal.v1.NodeInfo
+	67,  // 244: shoal.v1.AssignmentsResponse.cluster:type_name -> shoal.v1.Cluster
+	29,  // 245: shoal.v1.AssignmentsResponse.proxy:type_name -> shoal.v1.Proxy
+	243, // 246: shoal.v1.AssignmentsResponse.trust:type_name -> shoal.v1.Trust
+	454, // 247: shoal.v1.AssignmentsResponse.hosts:type_name -> shoal.v1.AssignmentsResponse.Hosts
+	128, // 248: shoal.v1.AssignmentsResponse.addresses:type_name -> shoal.v1.Address
+	453, // 249: shoal.v1.AssignmentsResponse.dismissed:type_name -> shoal.v1.AssignmentsResponse.Dismissal
+	244, // 250: shoal.v1.Trust.gossip_keys:type_name -> shoal.v1.GossipKey
+	9,   // 251: shoal.v1.Trust.encryption:type_name -> shoal.v1.Encryption
+	455, // 252: shoal.v1.ReportRequest.tasks:type_name -> shoal.v1.ReportRequest.TasksEntry
+	461, // 253: shoal.v1.ReportRequest.faults:type_name -> shoal.v1.ReportRequest.Fault
+	456, // 254: shoal.v1.ReportRequest.engine_labels:type_name -> shoal.v1.ReportRequest.EngineLabelsEntry
+	6,   // 255: shoal.v1.ReportRequest.encryption_keys:type_name -> shoal.v1.EncryptionKey
+	457, // 256: shoal.v1.ReportRequest.encrypting_waits:type_name -> shoal.v1.ReportRequest.EncryptingWaitsEntry
+	246, // 257: shoal.v1.ReportRequest.images:type_name -> shoal.v1.HeldImage
+	458, // 258: shoal.v1.ReportRequest.findings:type_name -> shoal.v1.ReportRequest.FindingsEntry
+	459, // 259: shoal.v1.ReportRequest.canary_counts:type_name -> shoal.v1.ReportRequest.CanaryCountsEntry
+	5,   // 260: shoal.v1.ReportRequest.lan:type_name -> shoal.v1.LANReport
+	130, // 261: shoal.v1.ReportRequest.addresses:type_name -> shoal.v1.AddressState
+	460, // 262: shoal.v1.ReportRequest.missed_backends:type_name -> shoal.v1.ReportRequest.MissedBackendsEntry
+	461, // 263: shoal.v1.ReportRequest.broken:type_name -> shoal.v1.ReportRequest.Fault
+	403, // 264: shoal.v1.ReportRequest.mesh:type_name -> shoal.v1.MeshNode
+	404, // 265: shoal.v1.ReportRequest.ways:type_name -> shoal.v1.Way
+	462, // 266: shoal.v1.ReportRequest.storage:type_name -> shoal.v1.ReportRequest.StorageEntry
+	463, // 267: shoal.v1.CheckEndpointsRequest.claims:type_name -> shoal.v1.CheckEndpointsRequest.Claim
+	250, // 268: shoal.v1.CheckImagesResponse.needs:type_name -> shoal.v1.ImageNeed
+	250, // 269: shoal.v1.ListImageNeedsResponse.needs:type_name -> shoal.v1.ImageNeed
+	260, // 270: shoal.v1.Standby.report:type_name -> shoal.v1.StandbyReport
+	23,  // 271: shoal.v1.BackupStatus.backup:type_name -> shoal.v1.Backup
+	23,  // 272: shoal.v1.SetManagersBackupRequest.backup:type_name -> shoal.v1.Backup
+	23,  // 273: shoal.v1.ListBackupsRequest.from:type_name -> shoal.v1.Backup
+	268, // 274: shoal.v1.ListBackupsResponse.backups:type_name -> shoal.v1.SavedBackup
+	23,  // 275: shoal.v1.RestoreBackupRequest.from:type_name -> shoal.v1.Backup
+	268, // 276: shoal.v1.RestoreBackupResponse.restored:type_name -> shoal.v1.SavedBackup
+	257, // 277: shoal.v1.ListVolumesResponse.copies:type_name -> shoal.v1.VolumeCopy
+	258, // 278: shoal.v1.ListVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	271, // 279: shoal.v1.ListVolumesResponse.warnings:type_name -> shoal.v1.VolumeWarning
+	465, // 280: shoal.v1.ListVolumesResponse.drained:type_name -> shoal.v1.ListVolumesResponse.Drained
+	464, // 281: shoal.v1.ListVolumesResponse.queued:type_name -> shoal.v1.ListVolumesResponse.Queued
+	259, // 282: shoal.v1.ListVolumesResponse.standbys:type_name -> shoal.v1.Standby
+	261, // 283: shoal.v1.ListVolumesResponse.backups:type_name -> shoal.v1.BackupStatus
+	258, // 284: shoal.v1.MoveVolumeResponse.move:type_name -> shoal.v1.VolumeMove
+	257, // 285: shoal.v1.SyncVolumesRequest.volumes:type_name -> shoal.v1.VolumeCopy
+	466, // 286: shoal.v1.SyncVolumesRequest.steps:type_name -> shoal.v1.SyncVolumesRequest.Step
+	260, // 287: shoal.v1.SyncVolumesRequest.standbys:type_name -> shoal.v1.StandbyReport
+	258, // 288: shoal.v1.SyncVolumesResponse.moves:type_name -> shoal.v1.VolumeMove
+	468, // 289: shoal.v1.SyncVolumesResponse.images:type_name -> shoal.v1.SyncVolumesResponse.Image
+	467, // 290: shoal.v1.SyncVolumesResponse.guards:type_name -> shoal.v1.SyncVolumesResponse.Guard
+	257, // 291: shoal.v1.SyncVolumesResponse.located:type_name -> shoal.v1.VolumeCopy
+	468, // 292: shoal.v1.SyncVolumesResponse.fetches:type_name -> shoal.v1.SyncVolumesResponse.Image
+	259, // 293: shoal.v1.SyncVolumesResponse.standbys:type_name -> shoal.v1.Standby
+	469, // 294: shoal.v1.RequestsResponse.minutes:type_name -> shoal.v1.RequestsResponse.Minute
+	470, // 295: shoal.v1.RouteStatsResponse.routes:type_name -> shoal.v1.RouteStatsResponse.Route
+	291, // 296: shoal.v1.FlowsResponse.flows:type_name -> shoal.v1.Flow
+	288, // 297: shoal.v1.FlowsResponse.failed:type_name -> shoal.v1.SeenWay
+	287, // 298: shoal.v1.EvidenceResponse.connections:type_name -> shoal.v1.SeenConnection
+	288, // 299: shoal.v1.EvidenceResponse.ways:type_name -> shoal.v1.SeenWay
+	286, // 300: shoal.v1.SeenConnection.ends:type_name -> shoal.v1.SeenEnds
+	473, // 301: shoal.v1.SeenConnection.steps:type_name -> shoal.v1.TraceResponse.Step
+	473, // 302: shoal.v1.SeenConnection.later:type_name -> shoal.v1.TraceResponse.Step
+	287, // 303: shoal.v1.SeenWay.last:type_name -> shoal.v1.SeenConnection
+	472, // 304: shoal.v1.AttemptResponse.results:type_name -> shoal.v1.AttemptResponse.Result
+	295, // 305: shoal.v1.TraceRequest.tunnel:type_name -> shoal.v1.TraceTunnel
+	57,  // 306: shoal.v1.ProbeResponse.finding:type_name -> shoal.v1.Finding
+	473, // 307: shoal.v1.TraceResponse.steps:type_name -> shoal.v1.TraceResponse.Step
+	295, // 308: shoal.v1.TraceResponse.tunnel:type_name -> shoal.v1.TraceTunnel
+	56,  // 309: shoal.v1.TraceResponse.cause:type_name -> shoal.v1.Cause
+	64,  // 310: shoal.v1.TasksResponse.tasks:type_name -> shoal.v1.Task
+	301, // 311: shoal.v1.LocalTasksResponse.tasks:type_name -> shoal.v1.LocalTask
+	1,   // 312: shoal.v1.LocalTasksResponse.networks:type_name -> shoal.v1.Network
+	64,  // 313: shoal.v1.LocalTask.task:type_name -> shoal.v1.Task
+	474, // 314: shoal.v1.LocalTask.checks:type_name -> shoal.v1.LocalTask.Check
+	56,  // 315: shoal.v1.LocalTask.cause:type_name -> shoal.v1.Cause
+	475, // 316: shoal.v1.LocalTask.log_options:type_name -> shoal.v1.LocalTask.LogOptionsEntry
+	157, // 317: shoal.v1.RecordEventRequest.event:type_name -> shoal.v1.Event
+	476, // 318: shoal.v1.StatsResponse.tasks:type_name -> shoal.v1.StatsResponse.Task
+	477, // 319: shoal.v1.StatsResponse.drops:type_name -> shoal.v1.StatsResponse.Drop
+	478, // 320: shoal.v1.StatsResponse.machine:type_name -> shoal.v1.StatsResponse.Machine
+	481, // 321: shoal.v1.KernelResponse.servers:type_name -> shoal.v1.KernelResponse.Server
+	482, // 322: shoal.v1.ExecRequest.start:type_name -> shoal.v1.ExecRequest.Start
+	483, // 323: shoal.v1.ExecRequest.resize:type_name -> shoal.v1.ExecRequest.Resize
+	484, // 324: shoal.v1.ReadLogsResponse.sources:type_name -> shoal.v1.ReadLogsResponse.Source
+	485, // 325: shoal.v1.ReadLogsResponse.lines:type_name -> shoal.v1.ReadLogsResponse.Line
+	486, // 326: shoal.v1.ReadLogsResponse.dropped_ns:type_name -> shoal.v1.ReadLogsResponse.DroppedNsEntry
+	487, // 327: shoal.v1.CopyRequest.start:type_name -> shoal.v1.CopyRequest.Start
+	320, // 328: shoal.v1.CopyResponse.source:type_name -> shoal.v1.CopySource
+	56,  // 329: shoal.v1.CopyResponse.cause:type_name -> shoal.v1.Cause
+	16,  // 330: shoal.v1.LimitRequest.resources:type_name -> shoal.v1.Resources
+	488, // 331: shoal.v1.ChangesResponse.changes:type_name -> shoal.v1.ChangesResponse.Change
+	60,  // 332: shoal.v1.WaitResponse.status:type_name -> shoal.v1.TaskStatus
+	489, // 333: shoal.v1.Image.labels:type_name -> shoal.v1.Image.LabelsEntry
+	343, // 334: shoal.v1.ImageListResponse.images:type_name -> shoal.v1.Image
+	348, // 335: shoal.v1.ImagePullResponse.layer:type_name -> shoal.v1.LayerProgress
+	56,  // 336: shoal.v1.ImagePullResponse.cause:type_name -> shoal.v1.Cause
+	348, // 337: shoal.v1.ImagePushResponse.layer:type_name -> shoal.v1.LayerProgress
+	343, // 338: shoal.v1.ImageInspectResponse.image:type_name -> shoal.v1.Image
+	491, // 339: shoal.v1.ImagePartsResponse.parts:type_name -> shoal.v1.ImagePartsResponse.PartsEntry
+	492, // 340: shoal.v1.Volume.labels:type_name -> shoal.v1.Volume.LabelsEntry
+	493, // 341: shoal.v1.Volume.options:type_name -> shoal.v1.Volume.OptionsEntry
+	369, // 342: shoal.v1.VolumeListResponse.volumes:type_name -> shoal.v1.Volume
+	257, // 343: shoal.v1.VolumeListResponse.located:type_name -> shoal.v1.VolumeCopy
+	494, // 344: shoal.v1.VolumeCreateRequest.labels:type_name -> shoal.v1.VolumeCreateRequest.LabelsEntry
+	495, // 345: shoal.v1.VolumeCreateRequest.options:type_name -> shoal.v1.VolumeCreateRequest.OptionsEntry
+	369, // 346: shoal.v1.VolumeCreateResponse.volume:type_name -> shoal.v1.Volume
+	496, // 347: shoal.v1.VolumeReadResponse.labels:type_name -> shoal.v1.VolumeReadResponse.LabelsEntry
+	497, // 348: shoal.v1.StandbyReadRequest.has:type_name -> shoal.v1.StandbyReadRequest.HasEntry
+	498, // 349: shoal.v1.StandbyContents.labels:type_name -> shoal.v1.StandbyContents.LabelsEntry
+	499, // 350: shoal.v1.StandbyReadResponse.outcome:type_name -> shoal.v1.StandbyReadResponse.Outcome
+	268, // 351: shoal.v1.ResticResponse.backups:type_name -> shoal.v1.SavedBackup
+	66,  // 352: shoal.v1.InfoResponse.node:type_name -> shoal.v1.NodeInfo
+	394, // 353: shoal.v1.InfoResponse.machine:type_name -> shoal.v1.Machine
+	66,  // 354: shoal.v1.InfoResponse.managers:type_name -> shoal.v1.NodeInfo
+	66,  // 355: shoal.v1.InitResponse.node:type_name -> shoal.v1.NodeInfo
+	66,  // 356: shoal.v1.InitResponse.lost:type_name -> shoal.v1.NodeInfo
+	66,  // 357: shoal.v1.JoinResponse.node:type_name -> shoal.v1.NodeInfo
+	501, // 358: shoal.v1.DoctorResponse.checks:type_name -> shoal.v1.DoctorResponse.Check
+	502, // 359: shoal.v1.DoctorResponse.objects:type_name -> shoal.v1.DoctorResponse.Object
+	503, // 360: shoal.v1.EnableMeshResponse.outside:type_name -> shoal.v1.EnableMeshResponse.Outside
+	2,   // 361: shoal.v1.Network.ConfigsEntry.value:type_name -> shoal.v1.NetworkConfig
+	425, // 362: shoal.v1.Outside.Server.stand_ins:type_name -> shoal.v1.Outside.StandIn
+	428, // 363: shoal.v1.ProxyCertificatesResponse.Host.logins:type_name -> shoal.v1.ProxyCertificatesResponse.Host.LoginsEntry
+	239, // 364: shoal.v1.CheckChangesResponse.Result.effects:type_name -> shoal.v1.Effects
+	60,  // 365: shoal.v1.ReportRequest.TasksEntry.value:type_name -> shoal.v1.TaskStatus
+	57,  // 366: shoal.v1.ReportRequest.FindingsEntry.value:type_name -> shoal.v1.Finding
+	50,  // 367: shoal.v1.ReportRequest.CanaryCountsEntry.value:type_name -> shoal.v1.CanaryCounts
+	56,  // 368: shoal.v1.ReportRequest.Fault.cause:type_name -> shoal.v1.Cause
+	63,  // 369: shoal.v1.ReportRequest.StorageEntry.value:type_name -> shoal.v1.TaskStorage
+	471, // 370: shoal.v1.RouteStatsResponse.Route.requests:type_name -> shoal.v1.RouteStatsResponse.Route.RequestsEntry
+	479, // 371: shoal.v1.StatsResponse.Task.memory_stat:type_name -> shoal.v1.StatsResponse.Task.MemoryStatEntry
+	480, // 372: shoal.v1.KernelResponse.Server.backends:type_name -> shoal.v1.KernelResponse.Backend
+	320, // 373: shoal.v1.CopyRequest.Start.source:type_name -> shoal.v1.CopySource
+	0,   // 374: shoal.v1.ChangesResponse.Change.kind:type_name -> shoal.v1.ChangesResponse.Kind
+	490, // 375: shoal.v1.ImagePartsResponse.PartsEntry.value:type_name -> shoal.v1.ImagePartsResponse.Part
+	385, // 376: shoal.v1.StandbyReadRequest.HasEntry.value:type_name -> shoal.v1.StandbyContents
+	500, // 377: shoal.v1.StandbyReadResponse.Outcome.has:type_name -> shoal.v1.StandbyReadResponse.Outcome.HasEntry
+	385, // 378: shoal.v1.StandbyReadResponse.Outcome.HasEntry.value:type_name -> shoal.v1.StandbyContents
+	56,  // 379: shoal.v1.DoctorResponse.Check.cause:type_name -> shoal.v1.Cause
+	116, // 380: shoal.v1.Control.CreateNetwork:input_type -> shoal.v1.CreateNetworkRequest
+	118, // 381: shoal.v1.Control.ListNetworks:input_type -> shoal.v1.ListNetworksRequest
+	120, // 382: shoal.v1.Control.RemoveNetwork:input_type -> shoal.v1.RemoveNetworkRequest
+	122, // 383: shoal.v1.Control.UpdateNetwork:input_type -> shoal.v1.UpdateNetworkRequest
+	124, // 384: shoal.v1.Control.EncryptNetwork:input_type -> shoal.v1.EncryptNetworkRequest
+	150, // 385: shoal.v1.Control.ConnectNetwork:input_type -> shoal.v1.ConnectNetworkRequest
+	152, // 386: shoal.v1.Control.DisconnectNetwork:input_type -> shoal.v1.DisconnectNetworkRequest
+	131, // 387: shoal.v1.Control.CreateAddress:input_type -> shoal.v1.CreateAddressRequest
+	133, // 388: shoal.v1.Control.UpdateAddress:input_type -> shoal.v1.UpdateAddressRequest
+	135, // 389: shoal.v1.Control.MoveAddress:input_type -> shoal.v1.MoveAddressRequest
+	137, // 390: shoal.v1.Control.ListAddresses:input_type -> shoal.v1.ListAddressesRequest
+	139, // 391: shoal.v1.Control.RemoveAddress:input_type -> shoal.v1.RemoveAddressRequest
+	142, // 392: shoal.v1.Control.CreateReceiver:input_type -> shoal.v1.CreateReceiverRequest
+	144, // 393: shoal.v1.Control.ListReceivers:input_type -> shoal.v1.ListReceiversRequest
+	146, // 394: shoal.v1.Control.TestReceiver:input_type -> shoal.v1.TestReceiverRequest
+	148, // 395: shoal.v1.Control.RemoveReceiver:input_type -> shoal.v1.RemoveReceiverRequest
+	158, // 396: shoal.v1.Control.CreateService:input_type -> shoal.v1.CreateServiceRequest
+	160, // 397: shoal.v1.Control.UpdateService:input_type -> shoal.v1.UpdateServiceRequest
+	162, // 398: shoal.v1.Control.ListServices:input_type -> shoal.v1.ListServicesRequest
+	164, // 399: shoal.v1.Control.RemoveService:input_type -> shoal.v1.RemoveServiceRequest
+	166, // 400: shoal.v1.Control.CreateTask:input_type -> shoal.v1.CreateTaskRequest
+	168, // 401: shoal.v1.Control.ListTasks:input_type -> shoal.v1.ListTasksRequest
+	170, // 402: shoal.v1.Control.StopTask:input_type -> shoal.v1.StopTaskRequest
+	172, // 403: shoal.v1.Control.StartTask:input_type -> shoal.v1.StartTaskRequest
+	174, // 404: shoal.v1.Control.RenameTask:input_type -> shoal.v1.RenameTaskRequest
+	176, // 405: shoal.v1.Control.UpdateTask:input_type -> shoal.v1.UpdateTaskRequest
+	215, // 406: shoal.v1.Control.CreateBlob:input_type -> shoal.v1.CreateBlobRequest
+	217, // 407: shoal.v1.Control.UpdateBlob:input_type -> shoal.v1.UpdateBlobRequest
+	219, // 408: shoal.v1.Control.ReplaceBlob:input_type -> shoal.v1.ReplaceBlobRequest
+	221, // 409: shoal.v1.Control.ListBlobs:input_type -> shoal.v1.ListBlobsRequest
+	223, // 410: shoal.v1.Control.RemoveBlob:input_type -> shoal.v1.RemoveBlobRequest
+	225, // 411: shoal.v1.Control.TaskBlobs:input_type -> shoal.v1.TaskBlobsRequest
+	227, // 412: shoal.v1.Control.RenewLeases:input_type -> shoal.v1.RenewLeasesRequest
+	272, // 413: shoal.v1.Control.ListVolumes:input_type -> shoal.v1.ListVolumesRequest
+	274, // 414: shoal.v1.Control.MoveVolume:input_type -> shoal.v1.MoveVolumeRequest
+	262, // 415: shoal.v1.Control.SetManagersBackup:input_type -> shoal.v1.SetManagersBackupRequest
+	264, // 416: shoal.v1.Control.RunBackup:input_type -> shoal.v1.RunBackupRequest
+	266, // 417: shoal.v1.Control.ListBackups:input_type -> shoal.v1.ListBackupsRequest
+	269, // 418: shoal.v1.Control.RestoreBackup:input_type -> shoal.v1.RestoreBackupRequest
+	33,  // 419: shoal.v1.Control.ListRoutes:input_type -> shoal.v1.ListRoutesRequest
+	35,  // 420: shoal.v1.Control.RenewRoute:input_type -> shoal.v1.RenewRouteRequest
+	37,  // 421: shoal.v1.Control.ShowProxy:input_type -> shoal.v1.ShowProxyRequest
+	39,  // 422: shoal.v1.Control.UpdateProxy:input_type -> shoal.v1.UpdateProxyRequest
+	41,  // 423: shoal.v1.Control.ShowRouteCA:input_type -> shoal.v1.ShowRouteCARequest
+	43,  // 424: shoal.v1.Control.ProxyCertificates:input_type -> shoal.v1.ProxyCertificatesRequest
+	45,  // 425: shoal.v1.Control.ProxyChallenges:input_type -> shoal.v1.ProxyChallengesRequest
+	238, // 426: shoal.v1.Control.CheckChanges:input_type -> shoal.v1.CheckChangesRequest
+	231, // 427: shoal.v1.Control.NoteDeploy:input_type -> shoal.v1.NoteDeployRequest
+	233, // 428: shoal.v1.Control.ListDeploys:input_type -> shoal.v1.ListDeploysRequest
+	236, // 429: shoal.v1.Control.ShowFormerDeploy:input_type -> shoal.v1.ShowFormerDeployRequest
+	187, // 430: shoal.v1.Control.ListNodes:input_type -> shoal.v1.ListNodesRequest
+	189, // 431: shoal.v1.Control.UpdateNode:input_type -> shoal.v1.UpdateNodeRequest
+	191, // 432: shoal.v1.Control.RemoveNode:input_type -> shoal.v1.RemoveNodeRequest
+	156, // 433: shoal.v1.Control.Events:input_type -> shoal.v1.EventsRequest
+	154, // 434: shoal.v1.Control.Watch:input_type -> shoal.v1.WatchRequest
+	69,  // 435: shoal.v1.Control.ShowCluster:input_type -> shoal.v1.ShowClusterRequest
+	73,  // 436: shoal.v1.Control.UpdateCluster:input_type -> shoal.v1.UpdateClusterRequest
+	405, // 437: shoal.v1.Control.EnableMesh:input_type -> shoal.v1.EnableMeshRequest
+	203, // 438: shoal.v1.Control.ShowToken:input_type -> shoal.v1.ShowTokenRequest
+	205, // 439: shoal.v1.Control.RotateToken:input_type -> shoal.v1.RotateTokenRequest
+	207, // 440: shoal.v1.Control.ShowCA:input_type -> shoal.v1.ShowCARequest
+	211, // 441: shoal.v1.Control.RotateCA:input_type -> shoal.v1.RotateCARequest
+	7,   // 442: shoal.v1.Control.RotateEncryption:input_type -> shoal.v1.RotateEncryptionRequest
+	126, // 443: shoal.v1.Control.EncryptCluster:input_type -> shoal.v1.EncryptClusterRequest
+	71,  // 444: shoal.v1.Control.SetAutolock:input_type -> shoal.v1.SetAutolockRequest
+	209, // 445: shoal.v1.Control.UnlockKey:input_type -> shoal.v1.UnlockKeyRequest
+	341, // 446: shoal.v1.Control.SaveSnapshot:input_type -> shoal.v1.SaveSnapshotRequest
+	88,  // 447: shoal.v1.Control.CreateUser:input_type -> shoal.v1.CreateUserRequest
+	90,  // 448: shoal.v1.Control.UpdateUser:input_type -> shoal.v1.UpdateUserRequest
+	92,  // 449: shoal.v1.Control.ListUsers:input_type -> shoal.v1.ListUsersRequest
+	94,  // 450: shoal.v1.Control.RemoveUser:input_type -> shoal.v1.RemoveUserRequest
+	96,  // 451: shoal.v1.Control.AcceptInvitation:input_type -> shoal.v1.AcceptInvitationRequest
+	97,  // 452: shoal.v1.Control.RenewLogin:input_type -> shoal.v1.RenewLoginRequest
+	99,  // 453: shoal.v1.Control.ShowLogin:input_type -> shoal.v1.ShowLoginRequest
+	101, // 454: shoal.v1.Control.ShowPageToken:input_type -> shoal.v1.ShowPageTokenRequest
+	107, // 455: shoal.v1.Control.ListAudit:input_type -> shoal.v1.ListAuditRequest
+	103, // 456: shoal.v1.Control.CheckPageToken:input_type -> shoal.v1.CheckPageTokenRequest
+	109, // 457: shoal.v1.Control.RecordAudit:input_type -> shoal.v1.RecordAuditRequest
+	111, // 458: shoal.v1.Control.Authorize:input_type -> shoal.v1.AuthorizeRequest
+	114, // 459: shoal.v1.Control.ReadView:input_type -> shoal.v1.ReadViewRequest
+	198, // 460: shoal.v1.Control.RenewCertificate:input_type -> shoal.v1.RenewCertificateRequest
+	201, // 461: shoal.v1.Control.LeaveNode:input_type -> shoal.v1.LeaveNodeRequest
+	193, // 462: shoal.v1.Control.JoinNode:input_type -> shoal.v1.JoinNodeRequest
+	195, // 463: shoal.v1.Control.Adopt:input_type -> shoal.v1.AdoptRequest
+	213, // 464: shoal.v1.Control.AdmitManager:input_type -> shoal.v1.AdmitManagerRequest
+	241, // 465: shoal.v1.Control.Assignments:input_type -> shoal.v1.AssignmentsRequest
+	245, // 466: shoal.v1.Control.Report:input_type -> shoal.v1.ReportRequest
+	248, // 467: shoal.v1.Control.CheckEndpoints:input_type -> shoal.v1.CheckEndpointsRequest
+	255, // 468: shoal.v1.Control.FindImage:input_type -> shoal.v1.FindImageRequest
+	251, // 469: shoal.v1.Control.CheckImages:input_type -> shoal.v1.CheckImagesRequest
+	253, // 470: shoal.v1.Control.ListImageNeeds:input_type -> shoal.v1.ListImageNeedsRequest
+	276, // 471: shoal.v1.Control.SyncVolumes:input_type -> shoal.v1.SyncVolumesRequest
+	177, // 472: shoal.v1.Control.ListAttachable:input_type -> shoal.v1.ListAttachableRequest
+	179, // 473: shoal.v1.Control.ListAttached:input_type -> shoal.v1.ListAttachedRequest
+	181, // 474: shoal.v1.Control.ChangeAttached:input_type -> shoal.v1.ChangeAttachedRequest
+	3,   // 475: shoal.v1.Control.ConfigureNetwork:input_type -> shoal.v1.ConfigureNetworkRequest
+	183, // 476: shoal.v1.Control.OfferAddress:input_type -> shoal.v1.OfferAddressRequest
+	75,  // 477: shoal.v1.Control.ChangeOwnTask:input_type -> shoal.v1.ChangeOwnTaskRequest
+	77,  // 478: shoal.v1.Control.ChangeOwnNetwork:input_type -> shoal.v1.ChangeOwnNetworkRequest
+	79,  // 479: shoal.v1.Control.ListOwnNetworks:input_type -> shoal.v1.ListOwnNetworksRequest
+	83,  // 480: shoal.v1.Control.NoteRemoteChange:input_type -> shoal.v1.NoteRemoteChangeRequest
+	344, // 481: shoal.v1.Node.ImageList:input_type -> shoal.v1.ImageListRequest
+	346, // 482: shoal.v1.Node.ImagePull:input_type -> shoal.v1.ImagePullRequest
+	349, // 483: shoal.v1.Node.ImagePush:input_type -> shoal.v1.ImagePushRequest
+	351, // 484: shoal.v1.Node.ImageResolve:input_type -> shoal.v1.ImageResolveRequest
+	353, // 485: shoal.v1.Node.ImageRemove:input_type -> shoal.v1.ImageRemoveRequest
+	354, // 486: shoal.v1.Node.ImagePrune:input_type -> shoal.v1.ImagePruneRequest
+	356, // 487: shoal.v1.Node.ImageInspect:input_type -> shoal.v1.ImageInspectRequest
+	358, // 488: shoal.v1.Node.ImageLoad:input_type -> shoal.v1.ImageLoadRequest
+	359, // 489: shoal.v1.Node.ImageParts:input_type -> shoal.v1.ImagePartsRequest
+	362, // 490: shoal.v1.Node.ImageTag:input_type -> shoal.v1.ImageTagRequest
+	364, // 491: shoal.v1.Node.ImageSave:input_type -> shoal.v1.ImageSaveRequest
+	366, // 492: shoal.v1.Node.ImageFetch:input_type -> shoal.v1.ImageFetchRequest
+	367, // 493: shoal.v1.Node.ImageRead:input_type -> shoal.v1.ImageReadRequest
+	304, // 494: shoal.v1.Node.RegistryLogin:input_type -> shoal.v1.RegistryLoginRequest
+	306, // 495: shoal.v1.Node.VolumeKeep:input_type -> shoal.v1.VolumeKeepRequest
+	370, // 496: shoal.v1.Node.StatPath:input_type -> shoal.v1.StatPathRequest
+	372, // 497: shoal.v1.Node.VolumeList:input_type -> shoal.v1.VolumeListRequest
+	374, // 498: shoal.v1.Node.VolumeCreate:input_type -> shoal.v1.VolumeCreateRequest
+	376, // 499: shoal.v1.Node.VolumeRemove:input_type -> shoal.v1.VolumeRemoveRequest
+	378, // 500: shoal.v1.Node.VolumeExport:input_type -> shoal.v1.VolumeExportRequest
+	380, // 501: shoal.v1.Node.VolumeImport:input_type -> shoal.v1.VolumeImportRequest
+	382, // 502: shoal.v1.Node.VolumeRead:input_type -> shoal.v1.VolumeReadRequest
+	384, // 503: shoal.v1.Node.StandbyRead:input_type -> shoal.v1.StandbyReadRequest
+	387, // 504: shoal.v1.Node.Restic:input_type -> shoal.v1.ResticRequest
+	312, // 505: shoal.v1.Node.Exec:input_type -> shoal.v1.ExecRequest
+	313, // 506: shoal.v1.Node.Signal:input_type -> shoal.v1.SignalRequest
+	321, // 507: shoal.v1.Node.Copy:input_type -> shoal.v1.CopyRequest
+	323, // 508: shoal.v1.Node.Forward:input_type -> shoal.v1.ForwardRequest
+	316, // 509: shoal.v1.Node.Logs:input_type -> shoal.v1.LogsRequest
+	318, // 510: shoal.v1.Node.ReadLogs:input_type -> shoal.v1.ReadLogsRequest
+	339, // 511: shoal.v1.Node.Wait:input_type -> shoal.v1.WaitRequest
+	325, // 512: shoal.v1.Node.Kill:input_type -> shoal.v1.KillRequest
+	327, // 513: shoal.v1.Node.Pause:input_type -> shoal.v1.PauseRequest
+	329, // 514: shoal.v1.Node.Limit:input_type -> shoal.v1.LimitRequest
+	331, // 515: shoal.v1.Node.Changes:input_type -> shoal.v1.ChangesRequest
+	333, // 516: shoal.v1.Node.Export:input_type -> shoal.v1.ExportRequest
+	335, // 517: shoal.v1.Node.Commit:input_type -> shoal.v1.CommitRequest
+	337, // 518: shoal.v1.Node.Top:input_type -> shoal.v1.TopRequest
+	297, // 519: shoal.v1.Node.Tasks:input_type -> shoal.v1.TasksRequest
+	299, // 520: shoal.v1.Node.LocalTasks:input_type -> shoal.v1.LocalTasksRequest
+	156, // 521: shoal.v1.Node.LocalEvents:input_type -> shoal.v1.EventsRequest
+	302, // 522: shoal.v1.Node.RecordEvent:input_type -> shoal.v1.RecordEventRequest
+	308, // 523: shoal.v1.Node.Stats:input_type -> shoal.v1.StatsRequest
+	310, // 524: shoal.v1.Node.Kernel:input_type -> shoal.v1.KernelRequest
+	292, // 525: shoal.v1.Node.Trace:input_type -> shoal.v1.TraceRequest
+	293, // 526: shoal.v1.Node.Probe:input_type -> shoal.v1.ProbeRequest
+	282, // 527: shoal.v1.Node.Flows:input_type -> shoal.v1.FlowsRequest
+	284, // 528: shoal.v1.Node.Evidence:input_type -> shoal.v1.EvidenceRequest
+	289, // 529: shoal.v1.Node.Attempt:input_type -> shoal.v1.AttemptRequest
+	278, // 530: shoal.v1.Node.Requests:input_type -> shoal.v1.RequestsRequest
+	280, // 531: shoal.v1.Node.RouteStats:input_type -> shoal.v1.RouteStatsRequest
+	401, // 532: shoal.v1.Node.Examine:input_type -> shoal.v1.DoctorRequest
+	392, // 533: shoal.v1.Local.Info:input_type -> shoal.v1.InfoRequest
+	395, // 534: shoal.v1.Local.Init:input_type -> shoal.v1.InitRequest
+	397, // 535: shoal.v1.Local.Join:input_type -> shoal.v1.JoinRequest
+	399, // 536: shoal.v1.Local.Leave:input_type -> shoal.v1.LeaveRequest
+	401, // 537: shoal.v1.Local.Doctor:input_type -> shoal.v1.DoctorRequest
+	390, // 538: shoal.v1.Local.Unlock:input_type -> shoal.v1.UnlockRequest
+	389, // 539: shoal.v1.Local.RestoreSnapshot:input_type -> shoal.v1.RestoreSnapshotRequest
+	117, // 540: shoal.v1.Control.CreateNetwork:output_type -> shoal.v1.CreateNetworkResponse
+	119, // 541: shoal.v1.Control.ListNetworks:output_type -> shoal.v1.ListNetworksResponse
+	121, // 542: shoal.v1.Control.RemoveNetwork:output_type -> shoal.v1.RemoveNetworkResponse
+	123, // 543: shoal.v1.Control.UpdateNetwork:output_type -> shoal.v1.UpdateNetworkResponse
+	125, // 544: shoal.v1.Control.EncryptNetwork:output_type -> shoal.v1.EncryptNetworkResponse
+	151, // 545: shoal.v1.Control.ConnectNetwork:output_type -> shoal.v1.ConnectNetworkResponse
+	153, // 546: shoal.v1.Control.DisconnectNetwork:output_type -> shoal.v1.DisconnectNetworkResponse
+	132, // 547: shoal.v1.Control.CreateAddress:output_type -> shoal.v1.CreateAddressResponse
+	134, // 548: shoal.v1.Control.UpdateAddress:output_type -> shoal.v1.UpdateAddressResponse
+	136, // 549: shoal.v1.Control.MoveAddress:output_type -> shoal.v1.MoveAddressResponse
+	138, // 550: shoal.v1.Control.ListAddresses:output_type -> shoal.v1.ListAddressesResponse
+	140, // 551: shoal.v1.Control.RemoveAddress:output_type -> shoal.v1.RemoveAddressResponse
+	143, // 552: shoal.v1.Control.CreateReceiver:output_type -> shoal.v1.CreateReceiverResponse
+	145, // 553: shoal.v1.Control.ListReceivers:output_type -> shoal.v1.ListReceiversResponse
+	147, // 554: shoal.v1.Control.TestReceiver:output_type -> shoal.v1.TestReceiverResponse
+	149, // 555: shoal.v1.Control.RemoveReceiver:output_type -> shoal.v1.RemoveReceiverResponse
+	159, // 556: shoal.v1.Control.CreateService:output_type -> shoal.v1.CreateServiceResponse
+	161, // 557: shoal.v1.Control.UpdateService:output_type -> shoal.v1.UpdateServiceResponse
+	163, // 558: shoal.v1.Control.ListServices:output_type -> shoal.v1.ListServicesResponse
+	165, // 559: shoal.v1.Control.RemoveService:output_type -> shoal.v1.RemoveServiceResponse
+	167, // 560: shoal.v1.Control.CreateTask:output_type -> shoal.v1.CreateTaskResponse
+	169, // 561: shoal.v1.Control.ListTasks:output_type -> shoal.v1.ListTasksResponse
+	171, // 562: shoal.v1.Control.StopTask:output_type -> shoal.v1.StopTaskResponse
+	173, // 563: shoal.v1.Control.StartTask:output_type -> shoal.v1.StartTaskResponse
+	175, // 564: shoal.v1.Control.RenameTask:output_type -> shoal.v1.RenameTaskResponse
+	186, // 565: shoal.v1.Control.UpdateTask:output_type -> shoal.v1.UpdateTaskResponse
+	216, // 566: shoal.v1.Control.CreateBlob:output_type -> shoal.v1.CreateBlobResponse
+	218, // 567: shoal.v1.Control.UpdateBlob:output_type -> shoal.v1.UpdateBlobResponse
+	220, // 568: shoal.v1.Control.ReplaceBlob:output_type -> shoal.v1.ReplaceBlobResponse
+	222, // 569: shoal.v1.Control.ListBlobs:output_type -> shoal.v1.ListBlobsResponse
+	224, // 570: shoal.v1.Control.RemoveBlob:output_type -> shoal.v1.RemoveBlobResponse
+	226, // 571: shoal.v1.Control.TaskBlobs:output_type -> shoal.v1.TaskBlobsResponse
+	228, // 572: shoal.v1.Control.RenewLeases:output_type -> shoal.v1.RenewLeasesResponse
+	273, // 573: shoal.v1.Control.ListVolumes:output_type -> shoal.v1.ListVolumesResponse
+	275, // 574: shoal.v1.Control.MoveVolume:output_type -> shoal.v1.MoveVolumeResponse
+	263, // 575: shoal.v1.Control.SetManagersBackup:output_type -> shoal.v1.SetManagersBackupResponse
+	265, // 576: shoal.v1.Control.RunBackup:output_type -> shoal.v1.RunBackupResponse
+	267, // 577: shoal.v1.Control.ListBackups:output_type -> shoal.v1.ListBackupsResponse
+	270, // 578: shoal.v1.Control.RestoreBackup:output_type -> shoal.v1.RestoreBackupResponse
+	34,  // 579: shoal.v1.Control.ListRoutes:output_type -> shoal.v1.ListRoutesResponse
+	36,  // 580: shoal.v1.Control.RenewRoute:output_type -> shoal.v1.RenewRouteResponse
+	38,  // 581: shoal.v1.Control.ShowProxy:output_type -> shoal.v1.ShowProxyResponse
+	40,  // 582: shoal.v1.Control.UpdateProxy:output_type -> shoal.v1.UpdateProxyResponse
+	42,  // 583: shoal.v1.Control.ShowRouteCA:output_type -> shoal.v1.ShowRouteCAResponse
+	44,  // 584: shoal.v1.Control.ProxyCertificates:output_type -> shoal.v1.ProxyCertificatesResponse
+	46,  // 585: shoal.v1.Control.ProxyChallenges:output_type -> shoal.v1.ProxyChallengesResponse
+	240, // 586: shoal.v1.Control.CheckChanges:output_type -> shoal.v1.CheckChangesResponse
+	232, // 587: shoal.v1.Control.NoteDeploy:output_type -> shoal.v1.NoteDeployResponse
+	234, // 588: shoal.v1.Control.ListDeploys:output_type -> shoal.v1.ListDeploysResponse
+	237, // 589: shoal.v1.Control.ShowFormerDeploy:output_type -> shoal.v1.ShowFormerDeployResponse
+	188, // 590: shoal.v1.Control.ListNodes:output_type -> shoal.v1.ListNodesResponse
+	190, // 591: shoal.v1.Control.UpdateNode:output_type -> shoal.v1.UpdateNodeResponse
+	192, // 592: shoal.v1.Control.RemoveNode:output_type -> shoal.v1.RemoveNodeResponse
+	157, // 593: shoal.v1.Control.Events:output_type -> shoal.v1.Event
+	155, // 594: shoal.v1.Control.Watch:output_type -> shoal.v1.WatchResponse
+	70,  // 595: shoal.v1.Control.ShowCluster:output_type -> shoal.v1.ShowClusterResponse
+	74,  // 596: shoal.v1.Control.UpdateCluster:output_type -> shoal.v1.UpdateClusterResponse
+	406, // 597: shoal.v1.Control.EnableMesh:output_type -> shoal.v1.EnableMeshResponse
+	204, // 598: shoal.v1.Control.ShowToken:output_type -> shoal.v1.ShowTokenResponse
+	206, // 599: shoal.v1.Control.RotateToken:output_type -> shoal.v1.RotateTokenResponse
+	208, // 600: shoal.v1.Control.ShowCA:output_type -> shoal.v1.ShowCAResponse
+	212, // 601: shoal.v1.Control.RotateCA:output_type -> shoal.v1.RotateCAResponse
+	8,   // 602: shoal.v1.Control.RotateEncryption:output_type -> shoal.v1.RotateEncryptionResponse
+	127, // 603: shoal.v1.Control.EncryptCluster:output_type -> shoal.v1.EncryptClusterResponse
+	72,  // 604: shoal.v1.Control.SetAutolock:output_type -> shoal.v1.SetAutolockResponse
+	210, // 605: shoal.v1.Control.UnlockKey:output_type -> shoal.v1.UnlockKeyResponse
+	342, // 606: shoal.v1.Control.SaveSnapshot:output_type -> shoal.v1.SaveSnapshotResponse
+	89,  // 607: shoal.v1.Control.CreateUser:output_type -> shoal.v1.CreateUserResponse
+	91,  // 608: shoal.v1.Control.UpdateUser:output_type -> shoal.v1.UpdateUserResponse
+	93,  // 609: shoal.v1.Control.ListUsers:output_type -> shoal.v1.ListUsersResponse
+	95,  // 610: shoal.v1.Control.RemoveUser:output_type -> shoal.v1.RemoveUserResponse
+	98,  // 611: shoal.v1.Control.AcceptInvitation:output_type -> shoal.v1.Login
+	98,  // 612: shoal.v1.Control.RenewLogin:output_type -> shoal.v1.Login
+	100, // 613: shoal.v1.Control.ShowLogin:output_type -> shoal.v1.ShowLoginResponse
+	102, // 614: shoal.v1.Control.ShowPageToken:output_type -> shoal.v1.ShowPageTokenResponse
+	108, // 615: shoal.v1.Control.ListAudit:output_type -> shoal.v1.ListAuditResponse
+	104, // 616: shoal.v1.Control.CheckPageToken:output_type -> shoal.v1.CheckPageTokenResponse
+	110, // 617: shoal.v1.Control.RecordAudit:output_type -> shoal.v1.RecordAuditResponse
+	112, // 618: shoal.v1.Control.Authorize:output_type -> shoal.v1.AuthorizeResponse
+	115, // 619: shoal.v1.Control.ReadView:output_type -> shoal.v1.ReadViewResponse
+	199, // 620: shoal.v1.Control.RenewCertificate:output_type -> shoal.v1.RenewCertificateResponse
+	202, // 621: shoal.v1.Control.LeaveNode:output_type -> shoal.v1.LeaveNodeResponse
+	194, // 622: shoal.v1.Control.JoinNode:output_type -> shoal.v1.JoinNodeResponse
+	196, // 623: shoal.v1.Control.Adopt:output_type -> shoal.v1.AdoptResponse
+	214, // 624: shoal.v1.Control.AdmitManager:output_type -> shoal.v1.AdmitManagerResponse
+	242, // 625: shoal.v1.Control.Assignments:output_type -> shoal.v1.AssignmentsResponse
+	247, // 626: shoal.v1.Control.Report:output_type -> shoal.v1.ReportResponse
+	249, // 627: shoal.v1.Control.CheckEndpoints:output_type -> shoal.v1.CheckEndpointsResponse
+	256, // 628: shoal.v1.Control.FindImage:output_type -> shoal.v1.FindImageResponse
+	252, // 629: shoal.v1.Control.CheckImages:output_type -> shoal.v1.CheckImagesResponse
+	254, // 630: shoal.v1.Control.ListImageNeeds:output_type -> shoal.v1.ListImageNeedsResponse
+	277, // 631: shoal.v1.Control.SyncVolumes:output_type -> shoal.v1.SyncVolumesResponse
+	178, // 632: shoal.v1.Control.ListAttachable:output_type -> shoal.v1.ListAttachableResponse
+	180, // 633: shoal.v1.Control.ListAttached:output_type -> shoal.v1.ListAttachedResponse
+	182, // 634: shoal.v1.Control.ChangeAttached:output_type -> shoal.v1.ChangeAttachedResponse
+	4,   // 635: shoal.v1.Control.ConfigureNetwork:output_type -> shoal.v1.ConfigureNetworkResponse
+	184, // 636: shoal.v1.Control.OfferAddress:output_type -> shoal.v1.OfferAddressResponse
+	76,  // 637: shoal.v1.Control.ChangeOwnTask:output_type -> shoal.v1.ChangeOwnTaskResponse
+	78,  // 638: shoal.v1.Control.ChangeOwnNetwork:output_type -> shoal.v1.ChangeOwnNetworkResponse
+	80,  // 639: shoal.v1.Control.ListOwnNetworks:output_type -> shoal.v1.ListOwnNetworksResponse
+	84,  // 640: shoal.v1.Control.NoteRemoteChange:output_type -> shoal.v1.NoteRemoteChangeResponse
+	345, // 641: shoal.v1.Node.ImageList:output_type -> shoal.v1.ImageListResponse
+	347, // 642: shoal.v1.Node.ImagePull:output_type -> shoal.v1.ImagePullResponse
+	350, // 643: shoal.v1.Node.ImagePush:output_type -> shoal.v1.ImagePushResponse
+	352, // 644: shoal.v1.Node.ImageResolve:output_type -> shoal.v1.ImageResolveResponse
+	355, // 645: shoal.v1.Node.ImageRemove:output_type -> shoal.v1.ImageRemoveResponse
+	355, // 646: shoal.v1.Node.ImagePrune:output_type -> shoal.v1.ImageRemoveResponse
+	357, // 647: shoal.v1.Node.ImageInspect:output_type -> shoal.v1.ImageInspectResponse
+	361, // 648: shoal.v1.Node.ImageLoad:output_type -> shoal.v1.ImageLoadResponse
+	360, // 649: shoal.v1.Node.ImageParts:output_type -> shoal.v1.ImagePartsResponse
+	363, // 650: shoal.v1.Node.ImageTag:output_type -> shoal.v1.ImageTagResponse
+	365, // 651: shoal.v1.Node.ImageSave:output_type -> shoal.v1.ImageSaveResponse
+	347, // 652: shoal.v1.Node.ImageFetch:output_type -> shoal.v1.ImagePullResponse
+	368, // 653: shoal.v1.Node.ImageRead:output_type -> shoal.v1.ImageReadResponse
+	305, // 654: shoal.v1.Node.RegistryLogin:output_type -> shoal.v1.RegistryLoginResponse
+	307, // 655: shoal.v1.Node.VolumeKeep:output_type -> shoal.v1.VolumeKeepResponse
+	371, // 656: shoal.v1.Node.StatPath:output_type -> shoal.v1.StatPathResponse
+	373, // 657: shoal.v1.Node.VolumeList:output_type -> shoal.v1.VolumeListResponse
+	375, // 658: shoal.v1.Node.VolumeCreate:output_type -> shoal.v1.VolumeCreateResponse
+	377, // 659: shoal.v1.Node.VolumeRemove:output_type -> shoal.v1.VolumeRemoveResponse
+	379, // 660: shoal.v1.Node.VolumeExport:output_type -> shoal.v1.VolumeExportResponse
+	381, // 661: shoal.v1.Node.VolumeImport:output_type -> shoal.v1.VolumeImportResponse
+	383, // 662: shoal.v1.Node.VolumeRead:output_type -> shoal.v1.VolumeReadResponse
+	386, // 663: shoal.v1.Node.StandbyRead:output_type -> shoal.v1.StandbyReadResponse
+	388, // 664: shoal.v1.Node.Restic:output_type -> shoal.v1.ResticResponse
+	315, // 665: shoal.v1.Node.Exec:output_type -> shoal.v1.ExecResponse
+	314, // 666: shoal.v1.Node.Signal:output_type -> shoal.v1.SignalResponse
+	322, // 667: shoal.v1.Node.Copy:output_type -> shoal.v1.CopyResponse
+	324, // 668: shoal.v1.Node.Forward:output_type -> shoal.v1.ForwardResponse
+	317, // 669: shoal.v1.Node.Logs:output_type -> shoal.v1.LogsResponse
+	319, // 670: shoal.v1.Node.ReadLogs:output_type -> shoal.v1.ReadLogsResponse
+	340, // 671: shoal.v1.Node.Wait:output_type -> shoal.v1.WaitResponse
+	326, // 672: shoal.v1.Node.Kill:output_type -> shoal.v1.KillResponse
+	328, // 673: shoal.v1.Node.Pause:output_type -> shoal.v1.PauseResponse
+	330, // 674: shoal.v1.Node.Limit:output_type -> shoal.v1.LimitResponse
+	332, // 675: shoal.v1.Node.Changes:output_type -> shoal.v1.ChangesResponse
+	334, // 676: shoal.v1.Node.Export:output_type -> shoal.v1.ExportResponse
+	336, // 677: shoal.v1.Node.Commit:output_type -> shoal.v1.CommitResponse
+	338, // 678: shoal.v1.Node.Top:output_type -> shoal.v1.TopResponse
+	298, // 679: shoal.v1.Node.Tasks:output_type -> shoal.v1.TasksResponse
+	300, // 680: shoal.v1.Node.LocalTasks:output_type -> shoal.v1.LocalTasksResponse
+	157, // 681: shoal.v1.Node.LocalEvents:output_type -> shoal.v1.Event
+	303, // 682: shoal.v1.Node.RecordEvent:output_type -> shoal.v1.RecordEventResponse
+	309, // 683: shoal.v1.Node.Stats:output_type -> shoal.v1.StatsResponse
+	311, // 684: shoal.v1.Node.Kernel:output_type -> shoal.v1.KernelResponse
+	296, // 685: shoal.v1.Node.Trace:output_type -> shoal.v1.TraceResponse
+	294, // 686: shoal.v1.Node.Probe:output_type -> shoal.v1.ProbeResponse
+	283, // 687: shoal.v1.Node.Flows:output_type -> shoal.v1.FlowsResponse
+	285, // 688: shoal.v1.Node.Evidence:output_type -> shoal.v1.EvidenceResponse
+	290, // 689: shoal.v1.Node.Attempt:output_type -> shoal.v1.AttemptResponse
+	279, // 690: shoal.v1.Node.Requests:output_type -> shoal.v1.RequestsResponse
+	281, // 691: shoal.v1.Node.RouteStats:output_type -> shoal.v1.RouteStatsResponse
+	402, // 692: shoal.v1.Node.Examine:output_type -> shoal.v1.DoctorResponse
+	393, // 693: shoal.v1.Local.Info:output_type -> shoal.v1.InfoResponse
+	396, // 694: shoal.v1.Local.Init:output_type -> shoal.v1.InitResponse
+	398, // 695: shoal.v1.Local.Join:output_type -> shoal.v1.JoinResponse
+	400, // 696: shoal.v1.Local.Leave:output_type -> shoal.v1.LeaveResponse
+	402, // 697: shoal.v1.Local.Doctor:output_type -> shoal.v1.DoctorResponse
+	391, // 698: shoal.v1.Local.Unlock:output_type -> shoal.v1.UnlockResponse
+	396, // 699: shoal.v1.Local.RestoreSnapshot:output_type -> shoal.v1.InitResponse
+	540, // [540:700] is the sub-list for method output_type
+	380, // [380:540] is the sub-list for method input_type
+	380, // [380:380] is the sub-list for extension type_name
+	380, // [380:380] is the sub-list for extension extendee
+	0,   // [0:380] is the sub-list for field type_name
 }
 
 func init() { file_shoal_v1_shoal_proto_init() }
@@ -35395,41 +36471,41 @@ func file_shoal_v1_shoal_proto_init() {
 		(*ChangeAttachedRequest_Remove)(nil),
 	}
 	file_shoal_v1_shoal_proto_msgTypes[188].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[237].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[255].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[307].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[241].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[259].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[311].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[310].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[314].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[314].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[320].OneofWrappers = []any{
 		(*CopyRequest_Start_)(nil),
 		(*CopyRequest_Data)(nil),
 		(*CopyRequest_Eof)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[315].OneofWrappers = []any{
+	file_shoal_v1_shoal_proto_msgTypes[321].OneofWrappers = []any{
 		(*CopyResponse_Source)(nil),
 		(*CopyResponse_Data)(nil),
 		(*CopyResponse_Done)(nil),
 		(*CopyResponse_Failed)(nil),
 	}
-	file_shoal_v1_shoal_proto_msgTypes[360].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[390].OneofWrappers = []any{}
-	file_shoal_v1_shoal_proto_msgTypes[465].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[368].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[398].OneofWrappers = []any{}
+	file_shoal_v1_shoal_proto_msgTypes[475].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shoal_v1_shoal_proto_rawDesc), len(file_shoal_v1_shoal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   488,
+			NumMessages:   503,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

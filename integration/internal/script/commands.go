@@ -51,6 +51,23 @@ func (s *scenario) exits(args []string) {
 	}
 }
 
+// inBackground runs a command, until the scenario ends at the latest.
+func (s *scenario) inBackground(argv []string) {
+	command, result := world.Command{Args: argv, Node: s.node, User: s.typist, Dir: s.MkAbs(".")}, make(chan world.Result, 1)
+	s.begun = result
+	go func() { result <- s.world.Run(s.ctx, command) }()
+}
+
+// ends waits for that command, and wants an exit status.
+func (s *scenario) ends(args []string) {
+	r := <-s.begun
+	_, _ = io.WriteString(s.Stdout(), r.Stdout)
+	_, _ = io.WriteString(s.Stderr(), r.Stderr)
+	if r.Code != s.number(args[0]) {
+		s.Fatalf("exit status %d, want %s", r.Code, args[0])
+	}
+}
+
 // await repeats a command until its output matches. With neg, the command must also succeed, because the output of
 // a failed one shows no absence.
 func (s *scenario) await(neg bool, args []string) {

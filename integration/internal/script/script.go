@@ -29,6 +29,7 @@ type scenario struct {
 	node   *world.Node // where root types
 	typist string      // the user; empty: root
 	marked time.Time
+	begun  chan world.Result // of the command that runs in the background
 
 	machines []*sim.Machine
 	inbox    *webhook.Inbox
@@ -53,6 +54,8 @@ var verbs = map[string]verb{
 	"receiver":    {run: (*scenario).receiver},
 	"capture":     {usage: "VARIABLE PATTERN", run: (*scenario).capture},
 	"exits":       {usage: "STATUS COMMAND...", run: (*scenario).exits},
+	"begin":       {usage: "COMMAND...", run: (*scenario).inBackground},
+	"ends":        {usage: "STATUS", run: (*scenario).ends},
 	"await":       {usage: "PATTERN COMMAND...", negated: (*scenario).await},
 	"shoal":       {usage: "[ARGUMENT...]", negated: program("shoal")},
 	"docker":      {usage: "[ARGUMENT...]", negated: program("docker")},

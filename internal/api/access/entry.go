@@ -117,6 +117,8 @@ func objectOf(request any) string {
 		return r.GetStack()
 	case *shoalv1.ShowFormerDeployRequest:
 		return r.GetStack()
+	case *shoalv1.ListDeploysRequest:
+		return r.GetStack()
 	case *shoalv1.ImageSaveRequest:
 		return strings.Join(r.Images, " ")
 	case interface{ GetBlob() *shoalv1.Blob }:

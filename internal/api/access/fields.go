@@ -109,6 +109,8 @@ var otherFields = map[protoreflect.FullName]See{
 	"shoal.v1.ClusterSettings.docker":        Private,
 	"shoal.v1.Volume.options":                Private,
 	"shoal.v1.LocalTask.Check.output":        Private,
+	"shoal.v1.Deploy.reason":                 Private, // it can quote a program's output
+	"shoal.v1.Deploy.author":                 Viewable,
 	"shoal.v1.ListVolumesResponse.standbys":  Viewable,
 	"shoal.v1.ListVolumesResponse.backups":   Viewable,
 	"shoal.v1.Service.previous_spec":         Viewable,

@@ -161,6 +161,8 @@ func Own(u spec.User, service func(id string) bool) func(proto.Message) bool {
 			return u.Deploys(spec.StackOf(v.GetLabels()))
 		case *shoalv1.ShowFormerDeployResponse:
 			return u.Deploys(v.GetStack())
+		case *shoalv1.ListDeploysResponse:
+			return u.Deploys(v.GetStack())
 		case *shoalv1.Task:
 			return service(v.GetService())
 		case *shoalv1.LocalTask:

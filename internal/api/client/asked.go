@@ -2,12 +2,14 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause"
 	"github.com/shoalnet/shoal/internal/diagnosis/cause/causeof"
 	"github.com/shoalnet/shoal/spec"
@@ -84,6 +86,15 @@ func (a *asked) keptByRollback(s *shoalv1.Service) bool {
 	return a.onlyReplicas && s.GetSpec().GetReplicas() == a.spec.GetReplicas()
 }
 
+// besidePausedUpdate reports whether the command has only scaled a service whose update was paused before, and no replica
+// keeps failing. The update then stays as it is, and is no failure of the command.
+func (a *asked) besidePausedUpdate(s *shoalv1.Service, tasks []*shoalv1.Task) bool {
+	paused := api.ToUpdateStatus(a.service.GetUpdateStatus()).Paused() && api.ToUpdateStatus(s.GetUpdateStatus()).Paused()
+	return a.onlyReplicas && paused && !slices.ContainsFunc(tasks, func(t *shoalv1.Task) bool {
+		return t.GetDesired() == spec.DesiredRunning && t.GetAttempt() > 0 && t.GetStatus().GetState() != spec.TaskRunning.String()
+	})
+}
+
 // warnings returns how a service that has settled differs from what the command has asked for.
 func (a *asked) warnings(s *shoalv1.Service) (out []*shoalv1.NodeFault) {
 	now, update := s.GetSpec(), s.GetUpdateStatus()
@@ -97,6 +108,8 @@ func (a *asked) warnings(s *shoalv1.Service) (out []*shoalv1.NodeFault) {
 		warn("another command has undone the change of its %s in the meantime", name)
 	}
 	switch before := a.service.GetUpdateStatus(); {
+	case api.ToUpdateStatus(update).Paused() && a.onlyReplicas:
+		warn("its update stays paused: continue it with %s, or roll it back", advice.ResumeUpdate.For(now.GetName()))
 	case !api.ToUpdateStatus(before).Active():
 	case update.GetState() == spec.RollbackCompleted && before.GetState() == spec.Updating:
 		warn("its update was rolled back")

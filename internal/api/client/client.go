@@ -143,7 +143,17 @@ func (c *Client) Task(ctx context.Context, ref string) (*shoalv1.Task, error) {
 	if all, err = c.ownFirst(ctx, all, ref); err != nil {
 		return nil, err
 	}
-	return PickTask(all, ref)
+	t, err := PickTask(all, ref)
+	if service, node, dotted := strings.Cut(ref, "."); dotted && errors.Is(err, ErrNotFound) {
+		// The replica of a global service has its node's ID in its name.
+		_, names, _ := c.Nodes(ctx) // without them, the task stays unknown
+		for id, name := range names {
+			if found, missing := PickTask(all, service+"."+id); name == node && missing == nil {
+				return found, nil
+			}
+		}
+	}
+	return t, err
 }
 
 // RunningTask is Task for what its node can do without the managers: of a task

@@ -171,6 +171,10 @@ func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	tasks, canaries := withoutCanary(s, tasks)
 	sp, update, want := s.GetSpec(), s.GetUpdateStatus(), Desired(s)
 	name, stale := sp.GetName(), int(s.Stale)
+	beside := t.asked.besidePausedUpdate(s, tasks)
+	if beside {
+		stale = 0
+	}
 	running, extra, rewiring, why := progress(tasks)
 	tasks = ofRevision(s, tasks)
 	complete := completed(tasks, sp)
@@ -211,6 +215,7 @@ func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 	active := api.ToUpdateStatus(update).Active()
 	// A leader may pause an update whose replicas end early, even if they are meant to.
 	ranOnce := there && complete > 0 && complete == want && update.GetState() == spec.UpdatePaused
+	excused := ranOnce || beside
 	if active {
 		now.Busy = now.Busy || !t.motion.stands(s, tasks)
 		if there {
@@ -219,7 +224,7 @@ func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 		if update.GetState() == spec.RollbackStarted && !t.back {
 			now.Line += ", " + update.GetMessage()
 		}
-	} else if err := updateOutcome(update, t.back || t.asked.keptByRollback(s)); err != nil && extra == 0 && !ranOnce {
+	} else if err := updateOutcome(update, t.back || t.asked.keptByRollback(s)); err != nil && extra == 0 && !excused {
 		return now, fmt.Errorf("%w (%s): see 'shoal svc ps %s'", err, now.Line, name)
 	}
 	if t.followed(s, &now, !active && there) {
@@ -229,6 +234,8 @@ func (t *Tracker) look(s *shoalv1.Service, tasks []*shoalv1.Task) (Convergence, 
 		}
 		if s.GetRestored() {
 			now.Line = name + ": restored without a run"
+		} else if s.GetStopped() {
+			now.Line = name + ": stopped"
 		}
 		return Convergence{Line: now.Line, Done: true, Faults: faults}, nil
 	}
@@ -421,7 +428,7 @@ func wired(t *shoalv1.Task) bool {
 
 // Desired is how many tasks a service should have now.
 func Desired(s *shoalv1.Service) int {
-	if s.GetRestored() {
+	if s.GetRestored() || s.GetStopped() {
 		return 0
 	}
 	if cmp.Or(s.GetSpec().GetMode(), spec.ModeReplicated) == spec.ModeReplicated && len(s.GetSpec().GetAttach())+len(s.GetSpec().GetBackends()) == 0 {

@@ -19,13 +19,17 @@ import (
 
 // LogOptions choose what of the output is passed on.
 type LogOptions struct {
-	Follow bool  // go on as more comes
-	Tail   int32 // only the last lines of each task; 0: all, -1: none
+	// Details gives the sink the tasks with their specs, as far as the managers still list them.
+	Details bool
+	Follow  bool  // go on as more comes
+	Tail    int32 // only the last lines of each task; 0: all, -1: none
 	// Since and Until are the moments of the first line and of the last, which ends
 	// Follow; zero: any.
 	Since, Until time.Time
 	// OneRun makes Follow stop when the program ends, even if its restart policy starts it again.
 	OneRun bool
+	// Pattern is a regular expression that a line has to contain. Only [Client.Logs] obeys it.
+	Pattern string
 }
 
 // LogSink takes output. Calls come one at a time.
@@ -162,18 +166,27 @@ func (c *Client) fate(ctx context.Context, id string) (*shoalv1.Task, error) {
 	return ts[0], nil
 }
 
-// ServiceLogs passes the output of all of a service's tasks on. With Follow it takes
+// ServiceLogs passes the output of the tasks on that the managers list for a service. With Follow it takes
 // up the tasks that come, and ends when the service is removed, which it says. The stored
 // lines come in order of time, unless they are very many or their node is slow.
 func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions, s LogSink) error {
+	sink, release := o.inOrder(s)
+	defer release()
+	return c.serviceLogs(ctx, id, name, o, nil, sink)
+}
+
+func (o LogOptions) inOrder(s LogSink) (sink LogSink, release func()) {
+	if o.Follow {
+		return inOrder(s, logPoll)
+	}
+	return inOrder(s, logSpeak) // a slow node doesn't hold up the others for longer
+}
+
+// serviceLogs is ServiceLogs for a sink that is safe for concurrent use. after has the times of the last lines that were
+// passed on, by the tasks' IDs. It is nil if none were.
+func (c *Client) serviceLogs(ctx context.Context, id, name string, o LogOptions, after map[string]int64, sink LogSink) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	wait := logSpeak // a slow node doesn't hold up the others for longer
-	if o.Follow {
-		wait = logPoll
-	}
-	sink, release := inOrder(s, wait)
-	defer release()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -226,8 +239,11 @@ func (c *Client) ServiceLogs(ctx context.Context, id, name string, o LogOptions,
 			begun[t.Id] = true
 			grace = max(grace, time.Duration(t.GetSpec().GetStopGraceMs())*time.Millisecond)
 			to := o
-			if !first {
+			if !first || after != nil {
 				to.Tail = 0 // it has begun since
+			}
+			if at := after[t.GetId()]; at >= nanos(o.Since) && at > 0 {
+				to.Since = time.Unix(0, at+1)
 			}
 			to.Follow = o.Follow && !over
 			wg.Go(func() {

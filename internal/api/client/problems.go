@@ -157,6 +157,9 @@ func serviceHint(service string, t *shoalv1.Task) string {
 		return fmt.Sprintf("start %s if it is still down, or replace the replica with %s", lostWith(t), advice.ReplaceReplicas.For(service))
 	case causeof.Task(t).Code == cause.NoImage:
 		return imageHint
+	case causeof.Task(t).Code == cause.CantStart:
+		return "remove that cause on its node, or change the service with 'shoal svc update': its program hasn't run"
+	case t.GetStatus().GetState() == spec.TaskStarting.String(): // it isn't healthy yet
 	case t.NotBeforeMs > t.GetStatus().GetAtMs(): // it failed, and is restarted after a pause
 	case WaitsForOthers(t):
 		return WaitHint(service)

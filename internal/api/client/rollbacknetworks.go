@@ -10,7 +10,7 @@ import (
 )
 
 // RollbackNetworks returns the IDs of the networks that a rollback of a service or a stack, or the promotion of a canary,
-// puts a service on. A prune keeps them. It leaves out the stacks that the caller may not roll back.
+// puts a service on. A prune keeps them.
 func (c *Client) RollbackNetworks(ctx context.Context) (map[string]bool, error) {
 	services, err := c.Services(ctx)
 	if err != nil {
@@ -23,18 +23,16 @@ func (c *Client) RollbackNetworks(ctx context.Context) (map[string]bool, error) 
 		stacks[v.GetSpec().GetLabels()[spec.LabelStack]] = true
 	}
 	delete(stacks, "")
+	ids := map[string]bool{}
 	for stack := range stacks {
-		former, err := c.Control.ShowFormerDeploy(ctx, &shoalv1.ShowFormerDeployRequest{Stack: stack})
-		switch connect.CodeOf(err) {
-		case connect.CodeNotFound, connect.CodePermissionDenied:
-			continue
-		}
-		if err != nil {
+		history, err := c.Control.ListDeploys(ctx, &shoalv1.ListDeploysRequest{Stack: stack})
+		if err != nil && connect.CodeOf(err) != connect.CodeUnimplemented {
 			return nil, err
 		}
-		specs = append(specs, former.GetServices()...)
+		for _, id := range history.GetNetworks() {
+			ids[id] = true
+		}
 	}
-	ids := map[string]bool{}
 	for _, sp := range specs {
 		for _, a := range sp.GetNetworks() {
 			ids[a.GetNetwork()] = true

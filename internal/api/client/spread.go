@@ -73,7 +73,11 @@ func (c *Client) sendImage(ctx context.Context, self string, i *shoalv1.Image, n
 	if !slices.Contains(from, self) {
 		from = append(from, self)
 	}
-	stream, err := c.Node.ImageFetch(rpc.OnNode(ctx, n.Id), &shoalv1.ImageFetchRequest{Image: i.Ref, Digest: i.Digest, Nodes: from, Permit: found.Permit})
+	return c.fetchImage(ctx, n.GetId(), &shoalv1.ImageFetchRequest{Image: i.GetRef(), Digest: i.GetDigest(), Nodes: from, Permit: found.GetPermit()}, tell)
+}
+
+func (c *Client) fetchImage(ctx context.Context, node string, req *shoalv1.ImageFetchRequest, tell func(string)) error {
+	stream, err := c.Node.ImageFetch(rpc.OnNode(ctx, node), req)
 	if err != nil {
 		return err
 	}
@@ -109,4 +113,24 @@ func (c *Client) CopyImage(ctx context.Context, from, image, node string) error 
 	}
 	_, err = out.CloseAndReceive()
 	return err
+}
+
+// FetchImage has a node get the managers' image of a name from other nodes, and reports whether it has done so. node is an
+// ID, or "" for the agent's own.
+func (c *Client) FetchImage(ctx context.Context, image, node string) bool {
+	info, err := c.Local.Info(ctx, &shoalv1.InfoRequest{})
+	self := info.GetNode().GetId()
+	if err != nil || self == "" {
+		return false
+	}
+	node = cmp.Or(node, self)
+	found, err := c.Control.FindImage(ctx, &shoalv1.FindImageRequest{Node: self, Image: image, Reader: node})
+	if err != nil || len(found.GetNodes()) == 0 {
+		return false
+	}
+	if has, err := c.Node.ImageParts(rpc.OnNode(ctx, node), &shoalv1.ImagePartsRequest{Image: image}); err != nil || has.GetDigest() == found.GetDigest() {
+		return false
+	}
+	req := &shoalv1.ImageFetchRequest{Image: image, Digest: found.GetDigest(), Nodes: found.GetNodes(), Permit: found.GetPermit()}
+	return c.fetchImage(ctx, node, req, func(string) {}) == nil
 }

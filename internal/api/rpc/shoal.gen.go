@@ -61,6 +61,7 @@ const (
 	ControlProxyChallengesProcedure   = "/shoal.v1.Control/ProxyChallenges"
 	ControlCheckChangesProcedure      = "/shoal.v1.Control/CheckChanges"
 	ControlNoteDeployProcedure        = "/shoal.v1.Control/NoteDeploy"
+	ControlListDeploysProcedure       = "/shoal.v1.Control/ListDeploys"
 	ControlShowFormerDeployProcedure  = "/shoal.v1.Control/ShowFormerDeploy"
 	ControlListNodesProcedure         = "/shoal.v1.Control/ListNodes"
 	ControlUpdateNodeProcedure        = "/shoal.v1.Control/UpdateNode"
@@ -186,8 +187,10 @@ type ControlClient interface {
 	ProxyChallenges(ctx context.Context, req *shoalv1.ProxyChallengesRequest) (*shoalv1.ProxyChallengesResponse, error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(ctx context.Context, req *shoalv1.CheckChangesRequest) (*shoalv1.CheckChangesResponse, error)
-	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change.
+	// NoteDeploy opens or closes the record of a deploy or a rollback of a stack.
 	NoteDeploy(ctx context.Context, req *shoalv1.NoteDeployRequest) (*shoalv1.NoteDeployResponse, error)
+	// ListDeploys returns the history of a stack.
+	ListDeploys(ctx context.Context, req *shoalv1.ListDeploysRequest) (*shoalv1.ListDeploysResponse, error)
 	// ShowFormerDeploy returns what a rollback of a stack restores. It fails with NotFound if there is nothing.
 	ShowFormerDeploy(ctx context.Context, req *shoalv1.ShowFormerDeployRequest) (*shoalv1.ShowFormerDeployResponse, error)
 	ListNodes(ctx context.Context, req *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error)
@@ -472,6 +475,10 @@ func (c *callerOfControl) NoteDeploy(ctx context.Context, req *shoalv1.NoteDeplo
 	return as[*shoalv1.NoteDeployResponse](c.c.unary(ctx, "NoteDeploy", req))
 }
 
+func (c *callerOfControl) ListDeploys(ctx context.Context, req *shoalv1.ListDeploysRequest) (*shoalv1.ListDeploysResponse, error) {
+	return as[*shoalv1.ListDeploysResponse](c.c.unary(ctx, "ListDeploys", req))
+}
+
 func (c *callerOfControl) ShowFormerDeploy(ctx context.Context, req *shoalv1.ShowFormerDeployRequest) (*shoalv1.ShowFormerDeployResponse, error) {
 	return as[*shoalv1.ShowFormerDeployResponse](c.c.unary(ctx, "ShowFormerDeploy", req))
 }
@@ -730,6 +737,7 @@ type ControlHandler interface {
 	ProxyChallenges(context.Context, *shoalv1.ProxyChallengesRequest) (*shoalv1.ProxyChallengesResponse, error)
 	CheckChanges(context.Context, *shoalv1.CheckChangesRequest) (*shoalv1.CheckChangesResponse, error)
 	NoteDeploy(context.Context, *shoalv1.NoteDeployRequest) (*shoalv1.NoteDeployResponse, error)
+	ListDeploys(context.Context, *shoalv1.ListDeploysRequest) (*shoalv1.ListDeploysResponse, error)
 	ShowFormerDeploy(context.Context, *shoalv1.ShowFormerDeployRequest) (*shoalv1.ShowFormerDeployResponse, error)
 	ListNodes(context.Context, *shoalv1.ListNodesRequest) (*shoalv1.ListNodesResponse, error)
 	UpdateNode(context.Context, *shoalv1.UpdateNodeRequest) (*shoalv1.UpdateNodeResponse, error)
@@ -835,6 +843,7 @@ func NewControlHandler(h ControlHandler, options ...connect.HandlerOption) (stri
 	serveUnary(s, "ProxyChallenges", h.ProxyChallenges)
 	serveUnary(s, "CheckChanges", h.CheckChanges)
 	serveUnary(s, "NoteDeploy", h.NoteDeploy)
+	serveUnary(s, "ListDeploys", h.ListDeploys)
 	serveUnary(s, "ShowFormerDeploy", h.ShowFormerDeploy)
 	serveUnary(s, "ListNodes", h.ListNodes)
 	serveUnary(s, "UpdateNode", h.UpdateNode)
@@ -1085,6 +1094,10 @@ func (UnimplementedControlHandler) NoteDeploy(context.Context, *shoalv1.NoteDepl
 	return nil, unimplemented("shoal.v1.Control.NoteDeploy")
 }
 
+func (UnimplementedControlHandler) ListDeploys(context.Context, *shoalv1.ListDeploysRequest) (*shoalv1.ListDeploysResponse, error) {
+	return nil, unimplemented("shoal.v1.Control.ListDeploys")
+}
+
 func (UnimplementedControlHandler) ShowFormerDeploy(context.Context, *shoalv1.ShowFormerDeployRequest) (*shoalv1.ShowFormerDeployResponse, error) {
 	return nil, unimplemented("shoal.v1.Control.ShowFormerDeploy")
 }
@@ -1303,6 +1316,7 @@ const (
 	NodeImagePruneProcedure    = "/shoal.v1.Node/ImagePrune"
 	NodeImageInspectProcedure  = "/shoal.v1.Node/ImageInspect"
 	NodeImageLoadProcedure     = "/shoal.v1.Node/ImageLoad"
+	NodeImagePartsProcedure    = "/shoal.v1.Node/ImageParts"
 	NodeImageTagProcedure      = "/shoal.v1.Node/ImageTag"
 	NodeImageSaveProcedure     = "/shoal.v1.Node/ImageSave"
 	NodeImageFetchProcedure    = "/shoal.v1.Node/ImageFetch"
@@ -1323,6 +1337,7 @@ const (
 	NodeCopyProcedure          = "/shoal.v1.Node/Copy"
 	NodeForwardProcedure       = "/shoal.v1.Node/Forward"
 	NodeLogsProcedure          = "/shoal.v1.Node/Logs"
+	NodeReadLogsProcedure      = "/shoal.v1.Node/ReadLogs"
 	NodeWaitProcedure          = "/shoal.v1.Node/Wait"
 	NodeKillProcedure          = "/shoal.v1.Node/Kill"
 	NodePauseProcedure         = "/shoal.v1.Node/Pause"
@@ -1359,6 +1374,8 @@ type NodeClient interface {
 	ImagePrune(ctx context.Context, req *shoalv1.ImagePruneRequest) (*shoalv1.ImageRemoveResponse, error)
 	ImageInspect(ctx context.Context, req *shoalv1.ImageInspectRequest) (*shoalv1.ImageInspectResponse, error)
 	ImageLoad(ctx context.Context) ClientStreamForClient[shoalv1.ImageLoadRequest, shoalv1.ImageLoadResponse]
+	// ImageParts says which parts of images the node has. An OCI layout for ImageLoad can leave these out.
+	ImageParts(ctx context.Context, req *shoalv1.ImagePartsRequest) (*shoalv1.ImagePartsResponse, error)
 	ImageTag(ctx context.Context, req *shoalv1.ImageTagRequest) (*shoalv1.ImageTagResponse, error)
 	ImageSave(ctx context.Context, req *shoalv1.ImageSaveRequest) (ServerStreamForClient[shoalv1.ImageSaveResponse], error)
 	// ImageFetch takes an image from other nodes.
@@ -1392,6 +1409,8 @@ type NodeClient interface {
 	// Forward carries one TCP connection to a port of a task.
 	Forward(ctx context.Context) BidiStreamForClient[shoalv1.ForwardRequest, shoalv1.ForwardResponse]
 	Logs(ctx context.Context, req *shoalv1.LogsRequest) (ServerStreamForClient[shoalv1.LogsResponse], error)
+	// ReadLogs returns the output that the node has of some services, also of replicas that are gone, in order of time.
+	ReadLogs(ctx context.Context, req *shoalv1.ReadLogsRequest) (ServerStreamForClient[shoalv1.ReadLogsResponse], error)
 	Wait(ctx context.Context, req *shoalv1.WaitRequest) (*shoalv1.WaitResponse, error)
 	// Kill sends a signal to a task's program.
 	Kill(ctx context.Context, req *shoalv1.KillRequest) (*shoalv1.KillResponse, error)
@@ -1478,6 +1497,10 @@ func (c *callerOfNode) ImageLoad(ctx context.Context) ClientStreamForClient[shoa
 	return callClientStream[shoalv1.ImageLoadRequest, shoalv1.ImageLoadResponse](ctx, c.c, "ImageLoad")
 }
 
+func (c *callerOfNode) ImageParts(ctx context.Context, req *shoalv1.ImagePartsRequest) (*shoalv1.ImagePartsResponse, error) {
+	return as[*shoalv1.ImagePartsResponse](c.c.unary(ctx, "ImageParts", req))
+}
+
 func (c *callerOfNode) ImageTag(ctx context.Context, req *shoalv1.ImageTagRequest) (*shoalv1.ImageTagResponse, error) {
 	return as[*shoalv1.ImageTagResponse](c.c.unary(ctx, "ImageTag", req))
 }
@@ -1556,6 +1579,10 @@ func (c *callerOfNode) Forward(ctx context.Context) BidiStreamForClient[shoalv1.
 
 func (c *callerOfNode) Logs(ctx context.Context, req *shoalv1.LogsRequest) (ServerStreamForClient[shoalv1.LogsResponse], error) {
 	return callServerStream[shoalv1.LogsRequest, shoalv1.LogsResponse](ctx, c.c, "Logs", req)
+}
+
+func (c *callerOfNode) ReadLogs(ctx context.Context, req *shoalv1.ReadLogsRequest) (ServerStreamForClient[shoalv1.ReadLogsResponse], error) {
+	return callServerStream[shoalv1.ReadLogsRequest, shoalv1.ReadLogsResponse](ctx, c.c, "ReadLogs", req)
 }
 
 func (c *callerOfNode) Wait(ctx context.Context, req *shoalv1.WaitRequest) (*shoalv1.WaitResponse, error) {
@@ -1656,6 +1683,7 @@ type NodeHandler interface {
 	ImagePrune(context.Context, *shoalv1.ImagePruneRequest) (*shoalv1.ImageRemoveResponse, error)
 	ImageInspect(context.Context, *shoalv1.ImageInspectRequest) (*shoalv1.ImageInspectResponse, error)
 	ImageLoad(context.Context, ClientStream[shoalv1.ImageLoadRequest]) (*shoalv1.ImageLoadResponse, error)
+	ImageParts(context.Context, *shoalv1.ImagePartsRequest) (*shoalv1.ImagePartsResponse, error)
 	ImageTag(context.Context, *shoalv1.ImageTagRequest) (*shoalv1.ImageTagResponse, error)
 	ImageSave(context.Context, *shoalv1.ImageSaveRequest, ServerStream[shoalv1.ImageSaveResponse]) error
 	ImageFetch(context.Context, *shoalv1.ImageFetchRequest, ServerStream[shoalv1.ImagePullResponse]) error
@@ -1676,6 +1704,7 @@ type NodeHandler interface {
 	Copy(context.Context, BidiStream[shoalv1.CopyRequest, shoalv1.CopyResponse]) error
 	Forward(context.Context, BidiStream[shoalv1.ForwardRequest, shoalv1.ForwardResponse]) error
 	Logs(context.Context, *shoalv1.LogsRequest, ServerStream[shoalv1.LogsResponse]) error
+	ReadLogs(context.Context, *shoalv1.ReadLogsRequest, ServerStream[shoalv1.ReadLogsResponse]) error
 	Wait(context.Context, *shoalv1.WaitRequest) (*shoalv1.WaitResponse, error)
 	Kill(context.Context, *shoalv1.KillRequest) (*shoalv1.KillResponse, error)
 	Pause(context.Context, *shoalv1.PauseRequest) (*shoalv1.PauseResponse, error)
@@ -1711,6 +1740,7 @@ func NewNodeHandler(h NodeHandler, options ...connect.HandlerOption) (string, ht
 	serveUnary(s, "ImagePrune", h.ImagePrune)
 	serveUnary(s, "ImageInspect", h.ImageInspect)
 	serveClientStream(s, "ImageLoad", h.ImageLoad)
+	serveUnary(s, "ImageParts", h.ImageParts)
 	serveUnary(s, "ImageTag", h.ImageTag)
 	serveServerStream(s, "ImageSave", h.ImageSave)
 	serveServerStream(s, "ImageFetch", h.ImageFetch)
@@ -1731,6 +1761,7 @@ func NewNodeHandler(h NodeHandler, options ...connect.HandlerOption) (string, ht
 	serveBidiStream(s, "Copy", h.Copy)
 	serveBidiStream(s, "Forward", h.Forward)
 	serveServerStream(s, "Logs", h.Logs)
+	serveServerStream(s, "ReadLogs", h.ReadLogs)
 	serveUnary(s, "Wait", h.Wait)
 	serveUnary(s, "Kill", h.Kill)
 	serveUnary(s, "Pause", h.Pause)
@@ -1789,6 +1820,10 @@ func (UnimplementedNodeHandler) ImageInspect(context.Context, *shoalv1.ImageInsp
 
 func (UnimplementedNodeHandler) ImageLoad(context.Context, ClientStream[shoalv1.ImageLoadRequest]) (*shoalv1.ImageLoadResponse, error) {
 	return nil, unimplemented("shoal.v1.Node.ImageLoad")
+}
+
+func (UnimplementedNodeHandler) ImageParts(context.Context, *shoalv1.ImagePartsRequest) (*shoalv1.ImagePartsResponse, error) {
+	return nil, unimplemented("shoal.v1.Node.ImageParts")
 }
 
 func (UnimplementedNodeHandler) ImageTag(context.Context, *shoalv1.ImageTagRequest) (*shoalv1.ImageTagResponse, error) {
@@ -1869,6 +1904,10 @@ func (UnimplementedNodeHandler) Forward(context.Context, BidiStream[shoalv1.Forw
 
 func (UnimplementedNodeHandler) Logs(context.Context, *shoalv1.LogsRequest, ServerStream[shoalv1.LogsResponse]) error {
 	return unimplemented("shoal.v1.Node.Logs")
+}
+
+func (UnimplementedNodeHandler) ReadLogs(context.Context, *shoalv1.ReadLogsRequest, ServerStream[shoalv1.ReadLogsResponse]) error {
+	return unimplemented("shoal.v1.Node.ReadLogs")
 }
 
 func (UnimplementedNodeHandler) Wait(context.Context, *shoalv1.WaitRequest) (*shoalv1.WaitResponse, error) {

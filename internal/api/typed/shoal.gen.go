@@ -82,8 +82,10 @@ type ControlClient interface {
 	ProxyChallenges(ctx context.Context, req *connect.Request[shoalv1.ProxyChallengesRequest]) (*connect.Response[shoalv1.ProxyChallengesResponse], error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(ctx context.Context, req *connect.Request[shoalv1.CheckChangesRequest]) (*connect.Response[shoalv1.CheckChangesResponse], error)
-	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change.
+	// NoteDeploy opens or closes the record of a deploy or a rollback of a stack.
 	NoteDeploy(ctx context.Context, req *connect.Request[shoalv1.NoteDeployRequest]) (*connect.Response[shoalv1.NoteDeployResponse], error)
+	// ListDeploys returns the history of a stack.
+	ListDeploys(ctx context.Context, req *connect.Request[shoalv1.ListDeploysRequest]) (*connect.Response[shoalv1.ListDeploysResponse], error)
 	// ShowFormerDeploy returns what a rollback of a stack restores. It fails with NotFound if there is nothing.
 	ShowFormerDeploy(ctx context.Context, req *connect.Request[shoalv1.ShowFormerDeployRequest]) (*connect.Response[shoalv1.ShowFormerDeployResponse], error)
 	ListNodes(ctx context.Context, req *connect.Request[shoalv1.ListNodesRequest]) (*connect.Response[shoalv1.ListNodesResponse], error)
@@ -654,6 +656,16 @@ func (c *typedControl) CheckChanges(ctx context.Context, req *connect.Request[sh
 func (c *typedControl) NoteDeploy(ctx context.Context, req *connect.Request[shoalv1.NoteDeployRequest]) (*connect.Response[shoalv1.NoteDeployResponse], error) {
 	resp := &connect.Response[shoalv1.NoteDeployResponse]{}
 	msg, err := c.to.NoteDeploy(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
+}
+
+func (c *typedControl) ListDeploys(ctx context.Context, req *connect.Request[shoalv1.ListDeploysRequest]) (*connect.Response[shoalv1.ListDeploysResponse], error) {
+	resp := &connect.Response[shoalv1.ListDeploysResponse]{}
+	msg, err := c.to.ListDeploys(sending(ctx, req, resp), req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -1619,6 +1631,15 @@ func (c *plainControl) NoteDeploy(ctx context.Context, msg *shoalv1.NoteDeployRe
 	return resp.Msg, err
 }
 
+func (c *plainControl) ListDeploys(ctx context.Context, msg *shoalv1.ListDeploysRequest) (*shoalv1.ListDeploysResponse, error) {
+	req := &connect.Request[shoalv1.ListDeploysRequest]{Msg: msg}
+	resp, err := c.to.ListDeploys(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
 func (c *plainControl) ShowFormerDeploy(ctx context.Context, msg *shoalv1.ShowFormerDeployRequest) (*shoalv1.ShowFormerDeployResponse, error) {
 	req := &connect.Request[shoalv1.ShowFormerDeployRequest]{Msg: msg}
 	resp, err := c.to.ShowFormerDeploy(moveHeaders(ctx, req), req)
@@ -2099,6 +2120,8 @@ type NodeClient interface {
 	ImagePrune(ctx context.Context, req *connect.Request[shoalv1.ImagePruneRequest]) (*connect.Response[shoalv1.ImageRemoveResponse], error)
 	ImageInspect(ctx context.Context, req *connect.Request[shoalv1.ImageInspectRequest]) (*connect.Response[shoalv1.ImageInspectResponse], error)
 	ImageLoad(ctx context.Context) *connect.ClientStreamForClient[shoalv1.ImageLoadRequest, shoalv1.ImageLoadResponse]
+	// ImageParts says which parts of images the node has. An OCI layout for ImageLoad can leave these out.
+	ImageParts(ctx context.Context, req *connect.Request[shoalv1.ImagePartsRequest]) (*connect.Response[shoalv1.ImagePartsResponse], error)
 	ImageTag(ctx context.Context, req *connect.Request[shoalv1.ImageTagRequest]) (*connect.Response[shoalv1.ImageTagResponse], error)
 	ImageSave(ctx context.Context, req *connect.Request[shoalv1.ImageSaveRequest]) (*connect.ServerStreamForClient[shoalv1.ImageSaveResponse], error)
 	// ImageFetch takes an image from other nodes.
@@ -2132,6 +2155,8 @@ type NodeClient interface {
 	// Forward carries one TCP connection to a port of a task.
 	Forward(ctx context.Context) *connect.BidiStreamForClient[shoalv1.ForwardRequest, shoalv1.ForwardResponse]
 	Logs(ctx context.Context, req *connect.Request[shoalv1.LogsRequest]) (*connect.ServerStreamForClient[shoalv1.LogsResponse], error)
+	// ReadLogs returns the output that the node has of some services, also of replicas that are gone, in order of time.
+	ReadLogs(ctx context.Context, req *connect.Request[shoalv1.ReadLogsRequest]) (*connect.ServerStreamForClient[shoalv1.ReadLogsResponse], error)
 	Wait(ctx context.Context, req *connect.Request[shoalv1.WaitRequest]) (*connect.Response[shoalv1.WaitResponse], error)
 	// Kill sends a signal to a task's program.
 	Kill(ctx context.Context, req *connect.Request[shoalv1.KillRequest]) (*connect.Response[shoalv1.KillResponse], error)
@@ -2259,6 +2284,16 @@ func (c *typedNode) ImageInspect(ctx context.Context, req *connect.Request[shoal
 
 func (c *typedNode) ImageLoad(ctx context.Context) *connect.ClientStreamForClient[shoalv1.ImageLoadRequest, shoalv1.ImageLoadResponse] {
 	return c.to.ImageLoad(ctx).(*connect.ClientStreamForClient[shoalv1.ImageLoadRequest, shoalv1.ImageLoadResponse])
+}
+
+func (c *typedNode) ImageParts(ctx context.Context, req *connect.Request[shoalv1.ImagePartsRequest]) (*connect.Response[shoalv1.ImagePartsResponse], error) {
+	resp := &connect.Response[shoalv1.ImagePartsResponse]{}
+	msg, err := c.to.ImageParts(sending(ctx, req, resp), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	resp.Msg = msg
+	return resp, nil
 }
 
 func (c *typedNode) ImageTag(ctx context.Context, req *connect.Request[shoalv1.ImageTagRequest]) (*connect.Response[shoalv1.ImageTagResponse], error) {
@@ -2413,6 +2448,14 @@ func (c *typedNode) Logs(ctx context.Context, req *connect.Request[shoalv1.LogsR
 		return nil, err
 	}
 	return stream.(*connect.ServerStreamForClient[shoalv1.LogsResponse]), nil
+}
+
+func (c *typedNode) ReadLogs(ctx context.Context, req *connect.Request[shoalv1.ReadLogsRequest]) (*connect.ServerStreamForClient[shoalv1.ReadLogsResponse], error) {
+	stream, err := c.to.ReadLogs(sending(ctx, req, nil), req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return stream.(*connect.ServerStreamForClient[shoalv1.ReadLogsResponse]), nil
 }
 
 func (c *typedNode) Wait(ctx context.Context, req *connect.Request[shoalv1.WaitRequest]) (*connect.Response[shoalv1.WaitResponse], error) {
@@ -2708,6 +2751,15 @@ func (c *plainNode) ImageLoad(ctx context.Context) rpc.ClientStreamForClient[sho
 	return open(ctx, c.to.ImageLoad)
 }
 
+func (c *plainNode) ImageParts(ctx context.Context, msg *shoalv1.ImagePartsRequest) (*shoalv1.ImagePartsResponse, error) {
+	req := &connect.Request[shoalv1.ImagePartsRequest]{Msg: msg}
+	resp, err := c.to.ImageParts(moveHeaders(ctx, req), req)
+	if resp == nil {
+		return nil, err
+	}
+	return resp.Msg, err
+}
+
 func (c *plainNode) ImageTag(ctx context.Context, msg *shoalv1.ImageTagRequest) (*shoalv1.ImageTagResponse, error) {
 	req := &connect.Request[shoalv1.ImageTagRequest]{Msg: msg}
 	resp, err := c.to.ImageTag(moveHeaders(ctx, req), req)
@@ -2852,6 +2904,15 @@ func (c *plainNode) Forward(ctx context.Context) rpc.BidiStreamForClient[shoalv1
 func (c *plainNode) Logs(ctx context.Context, msg *shoalv1.LogsRequest) (rpc.ServerStreamForClient[shoalv1.LogsResponse], error) {
 	req := &connect.Request[shoalv1.LogsRequest]{Msg: msg}
 	stream, err := c.to.Logs(moveHeaders(ctx, req), req)
+	if err != nil {
+		return nil, err
+	}
+	return stream, nil
+}
+
+func (c *plainNode) ReadLogs(ctx context.Context, msg *shoalv1.ReadLogsRequest) (rpc.ServerStreamForClient[shoalv1.ReadLogsResponse], error) {
+	req := &connect.Request[shoalv1.ReadLogsRequest]{Msg: msg}
+	stream, err := c.to.ReadLogs(moveHeaders(ctx, req), req)
 	if err != nil {
 		return nil, err
 	}

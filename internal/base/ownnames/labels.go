@@ -50,7 +50,7 @@ func Label(name string, on Holder) (warning string, err error) {
 	}
 	option := slices.IndexFunc(Options, func(o string) bool { return Near(rest, o) })
 	switch {
-	case name == spec.LabelOwner, name == spec.LabelAPI && on != Other, name == routesLabel && on == DockerService:
+	case name == spec.LabelOwner, name == spec.LabelOneOff, name == spec.LabelAPI && on != Other, name == routesLabel && on == DockerService:
 		return "", nil
 	case slices.Contains(scheduleOptions, strings.TrimPrefix(name, prefix)) && on == DockerService:
 		return "", nil

@@ -28,7 +28,7 @@ func TestFor(t *testing.T) {
 var (
 	// proposal finds a quoted command that gets an object's name, by a verb of fmt or by the end of its literal.
 	proposal = regexp.MustCompile(`'shoal ([^']*%[^']*|[^']*["` + "`" + `]$)`)
-	reads    = regexp.MustCompile(`^(\w+ )?(ps|logs|inspect|trace|attach|show|export|ls)\b`)
+	reads    = regexp.MustCompile(`^(\w+ )?(ps|logs|inspect|trace|attach|show|export|ls|services|history)\b`)
 )
 
 // pointers are the texts that look like a proposal, and only name a command.

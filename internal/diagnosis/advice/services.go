@@ -18,6 +18,7 @@ var (
 	RaiseMemory     = define("raise-memory", "svc update --limit-memory SIZE %s")
 	ReplaceReplicas = define("replace-replicas", "svc update --force %s")
 	RollBack        = define("roll-back", "svc rollback %s")
+	ResumeUpdate    = define("resume-update", "svc resume %s")
 	RollStackBack   = define("roll-stack-back", "stack rollback %s")
 	BeginCanary     = define("begin-canary", "svc update --canary 10%% --image IMAGE %s")
 	PromoteCanary   = define("promote-canary", "svc promote %s")

@@ -2,6 +2,8 @@
 //
 // # Map
 //
+//   - archive: sends an image's archive to a node, without the layers that it has
+//   - build: runs the user's builder, and brings the image to the cluster
 //   - imagecheck: warnings about a service's images, for commands and doctor
 //   - onnode: reports a node's images, removes unused ones, and reads them from other nodes
 //   - onleader: knows who has and who needs each image, signs permits, and looks up platforms

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -164,4 +166,27 @@ func (t Times) Last(after, upTo time.Time) (last time.Time) {
 		}
 	}
 	return last
+}
+
+var stepRE = regexp.MustCompile(`/(\d+)`)
+
+// Misleading returns an error for a valid schedule whose times aren't those that it seems to say.
+func Misleading(schedule string) error {
+	fields := slices.DeleteFunc(strings.Fields(schedule), func(f string) bool { return strings.Contains(f, "TZ=") })
+	if len(fields) == 2 && strings.EqualFold(fields[0], "@every") {
+		if every, _ := time.ParseDuration(fields[1]); every%time.Second != 0 {
+			return fmt.Errorf("schedule %q: write whole seconds", schedule)
+		}
+	}
+	spans := []int{60, 60, 24, 31, 12, 7}
+	for i, field := range fields {
+		at := i + len(spans) - len(fields)
+		for _, m := range stepRE.FindAllStringSubmatch(field, -1) {
+			if step, _ := strconv.Atoi(m[1]); at >= 0 && step > spans[at] {
+				return fmt.Errorf("schedule %q: the step %d is beyond the %s, which begins anew before it: for an interval, write one like @every 90m",
+					schedule, step, fieldNames[at])
+			}
+		}
+	}
+	return nil
 }

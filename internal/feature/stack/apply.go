@@ -36,10 +36,11 @@ type DeployOptions struct {
 type deployment struct {
 	*Plan
 	DeployOptions
-	now     cluster
-	removed map[string]bool // pruned services, by name
-	removal *client.Removal
-	record  *recorder
+	now      cluster
+	removed  map[string]bool // pruned services, by name
+	removal  *client.Removal
+	prepared bool
+	sent     map[string]bool // services that have got their spec, by name
 }
 
 // Deploy carries the plan out in the order of depends_on, and waits until all services run, also
@@ -54,13 +55,30 @@ func (p *Plan) Deploy(ctx context.Context, o DeployOptions) ([]*shoalv1.Service,
 	if o.Progress == nil {
 		o.Progress = func(string, client.Convergence) {}
 	}
-	d := &deployment{Plan: p, DeployOptions: o, removed: map[string]bool{}, removal: p.c.Removal(), record: p.newRecorder(o.Warn)}
-	if err := d.record.beginRollback(ctx); err != nil {
+	d := &deployment{Plan: p, DeployOptions: o, removed: map[string]bool{}, sent: map[string]bool{}, removal: p.c.Removal()}
+	number, err := p.open(ctx, o.Warn)
+	if err != nil {
+		return nil, d.close(ctx, number, err)
+	}
+	within, stop := p.within(ctx, number)
+	changed, err := d.run(within)
+	if newer := stop(); newer != nil {
+		err = newer
+	} else {
+		err = d.close(ctx, number, err)
+	}
+	for _, f := range d.removal.Warnings(ctx) {
+		d.Warn(f.GetNode() + ": " + f.GetMessage())
+	}
+	return changed, partial(joined(err), len(d.removed))
+}
+
+func (d *deployment) run(ctx context.Context) ([]*shoalv1.Service, error) {
+	p, o := d.Plan, d.DeployOptions
+	if err := d.prepare(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.prepare(ctx); err != nil {
-		return nil, partial(joined(err), len(d.removed))
-	}
+	d.prepared = true
 	units, names := d.units()
 	watch := p.c.Watch(&shoalv1.WatchRequest{Services: names})
 	defer watch.Close()
@@ -73,11 +91,7 @@ func (p *Plan) Deploy(ctx context.Context, o DeployOptions) ([]*shoalv1.Service,
 	} else if len(left) > 0 {
 		err = errors.Join(err, fmt.Errorf("not pruned, because the deploy failed: %s", spec.Few(left)))
 	}
-	err = d.record.end(ctx, o.Detach, err)
-	for _, f := range d.removal.Warnings(ctx) {
-		d.Warn(f.GetNode() + ": " + f.GetMessage())
-	}
-	return changed, partial(joined(err), len(d.removed))
+	return changed, err
 }
 
 func (d *deployment) say(ch Change) {
@@ -92,7 +106,6 @@ func (d *deployment) prepare(ctx context.Context) (err error) {
 			continue
 		}
 		d.say(ch)
-		d.record.before(ctx, ch)
 		switch ch.Kind {
 		case "node":
 			_, err = d.c.Control.UpdateNode(ctx, &shoalv1.UpdateNodeRequest{Ref: ch.Name, SetLabels: d.labels[ch.Name].Labels})
@@ -173,7 +186,6 @@ func (d *deployment) remove(ctx context.Context, names []string) (map[string]boo
 		}
 		ch, id := Change{Action: Remove, Kind: "service", Name: name}, d.pruned[name].Id
 		d.say(ch)
-		d.record.before(ctx, ch)
 		if err := d.removal.Remove(ctx, d.pruned[name]); err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 			return nil, during(ch, err)
 		}
@@ -203,6 +215,7 @@ func (d *deployment) units() (units []rollout.Unit, names []string) {
 					d.Say(fmt.Sprintf("Moving %s from service %s to %s", m.what(), m.holder, v.name))
 				}
 				s, err := d.send(ctx, v, later, nil)
+				d.sent[v.name] = err == nil
 				return s, during(Change{Action: Update, Kind: "service", Name: v.name}, err)
 			}
 		}
@@ -238,15 +251,18 @@ func (d *deployment) change(ctx context.Context, v *servicePlan, take, leave []p
 		return nil, err
 	}
 	d.say(v.change())
-	d.record.before(ctx, v.change())
 	s := v.is
 	if v.updated {
 		if s, err = d.send(ctx, v, take, leave); err != nil {
 			return nil, err
 		}
+		d.sent[v.name] = len(leave) == 0
 	}
 	if !v.retried {
 		return s, nil
+	}
+	if s.GetStopped() {
+		return d.c.UpdateService(ctx, &shoalv1.UpdateServiceRequest{Ref: s.GetId(), Stopped: new(false)})
 	}
 	failed, err := d.givenUp(ctx, v.name)
 	for _, t := range failed { // the managers fill the slot of a stopped task anew
@@ -292,8 +308,8 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 	if err != nil {
 		return nil, err
 	}
-	req := &shoalv1.UpdateServiceRequest{Ref: is.GetId(), Version: is.GetVersion(), Spec: want, Canary: v.canaryOf(is)}
-	req.Restore = v.file != nil && v.file.former != nil
+	req := v.request(is.GetId(), want, is)
+	req.Version = is.GetVersion()
 	if gently && v.file != nil {
 		want.Routes = append(want.Routes, api.Routes(d.lent(is))...)
 	}
@@ -324,6 +340,13 @@ func (d *deployment) sendOnce(ctx context.Context, v *servicePlan, take, leave [
 		return d.c.CreateServiceBy(ctx, &shoalv1.CreateServiceRequest{Spec: want, Restore: req.GetRestore()})
 	}
 	return d.c.UpdateService(ctx, req)
+}
+
+// request returns the update that gives a spec to a service which is as is now. The plan is checked with the same.
+func (v *servicePlan) request(ref string, want *shoalv1.ServiceSpec, is *shoalv1.Service) *shoalv1.UpdateServiceRequest {
+	return &shoalv1.UpdateServiceRequest{
+		Ref: ref, Spec: want, Canary: v.canaryOf(is), Restore: v.file != nil && v.file.former != nil, Resume: v.file != nil,
+	}
 }
 
 // wanted returns the spec for a service that is as is now, without the ports of leave.

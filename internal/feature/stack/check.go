@@ -153,6 +153,8 @@ func (p *Plan) steps(now cluster) (steps []*shoalv1.Change, of []int, err error)
 			sp.Docker = "" // it says nothing to the managers, and doubles the size
 			if v.is == nil {
 				add(&shoalv1.Change{CreateService: sp})
+			} else if p.level >= levels.V1_2 {
+				add(&shoalv1.Change{Request: v.request(v.name, sp, v.is)})
 			} else {
 				add(&shoalv1.Change{UpdateService: sp, Canary: v.canary()})
 			}

@@ -37,14 +37,15 @@ type placement struct {
 var everywhere = []string{"/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo", "/lib/modules", "/dev/urandom", "/dev/null"}
 
 // tie returns what ties a service to one machine, or "". It also returns "" if the file chooses the service's nodes.
-func (f *File) tie(s types.ServiceConfig) string {
+// sent has the sources of the mounts that travel with the deploy.
+func (f *File) tie(s types.ServiceConfig, sent []string) string {
 	if len(constraintsOf(s)) > 0 || isGlobal(s) {
 		return ""
 	}
 	for _, m := range s.Volumes {
 		options := f.Project.Volumes[m.Source].DriverOpts
 		switch {
-		case m.Type == spec.MountBind && !slices.Contains(everywhere, m.Source):
+		case m.Type == spec.MountBind && !slices.Contains(everywhere, m.Source) && !slices.Contains(sent, m.Source):
 			return "its bind mount " + m.Source
 		case m.Type != spec.MountVolume || m.Source == "":
 		case spec.VolumeBind(options):

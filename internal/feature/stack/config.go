@@ -17,7 +17,7 @@ func (f *File) Config() ([]byte, error) {
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
-	if err := e.Encode(model); err != nil {
+	if err := e.Encode(withQuotes(model)); err != nil {
 		return nil, err
 	}
 	return b.Bytes(), e.Close()
@@ -38,6 +38,37 @@ func escaped(v any) any {
 		out := make(map[string]any, len(v))
 		for k, e := range v {
 			out[k] = escaped(e)
+		}
+		return out
+	}
+	return v
+}
+
+// quoted is a text that the encoder would write in a form which reads as something else.
+type quoted string
+
+// MarshalYAML implements yaml.Marshaler.
+func (q quoted) MarshalYAML() (any, error) {
+	return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: string(q)}, nil
+}
+
+// withQuotes returns a copy in which such texts are quoted: the key that merges, and several lines that begin with white space.
+func withQuotes(v any) any {
+	switch v := v.(type) {
+	case string:
+		if v == "<<" || strings.Contains(v, "\n") && strings.TrimLeft(v, " \t\n") != v {
+			return quoted(v)
+		}
+	case []any:
+		out := make([]any, 0, len(v))
+		for _, e := range v {
+			out = append(out, withQuotes(e))
+		}
+		return out
+	case map[string]any:
+		out := make(map[any]any, len(v))
+		for k, e := range v {
+			out[withQuotes(k)] = withQuotes(e)
 		}
 		return out
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -75,11 +76,15 @@ type resolved struct {
 func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth string) (image, warning string, _ error) {
 	image = v.Spec.TaskTemplate.ContainerSpec.Image
 	present := is.GetSpec().GetTask().GetContainer().GetImage()
+	if v.built != "" {
+		return v.built, "", nil
+	}
 	same := is != nil && client.Pins(present, image)
 	if same && (p.settings.Resolve == ResolveChanged || p.settings.Resolve == ResolveNever) {
 		return present, "", nil
 	}
-	if image == "" || p.settings.Resolve == ResolveNever || strings.Contains(image, "@") {
+	unasked := p.settings.Resolve == ResolveNever && !v.unnamed
+	if image == "" || unasked || strings.Contains(image, "@") {
 		return image, "", nil
 	}
 	key := image + " " + v.pull
@@ -106,6 +111,8 @@ func (p *Plan) image(ctx context.Context, v Service, is *shoalv1.Service, auth s
 		return image + "@" + digest, warning, nil
 	case same:
 		return present, fmt.Sprintf("image %s can't be resolved (%s): service %s keeps the one that it has", image, r.why, v.Spec.Name), nil
+	case v.unnamed:
+		return "", "", errors.New("it has no image: deploy with --build, or name one with 'image:'")
 	case r.warned, v.pull == spec.PullNever:
 		return image, "", nil
 	}

@@ -62,7 +62,7 @@ const noSetting = "Shoal has no such setting, so remove the key"
 var ignored = map[string]string{
 	"annotations":         "use labels",
 	"attach":              "see 'shoal svc logs'",
-	"build":               "build the image, and push or load it",
+	"build":               "deploy with --build, or push or load the image",
 	"cgroup":              noSetting,
 	"cgroupns_mode":       noSetting,
 	"cpu_count":           noSetting,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
@@ -25,6 +26,8 @@ type Options struct {
 	Compose bool
 	// Name, with Compose, is the value of $COMPOSE_PROJECT_NAME. If it is empty, Compose's rules choose it.
 	Name string
+	// Build says that the services with the key build are going to be built: see [Objects.Build].
+	Build bool
 }
 
 // File is what stack files say together.
@@ -66,6 +69,10 @@ func Load(ctx context.Context, o Options) (*File, error) {
 
 func load(ctx context.Context, o Options) (*File, error) {
 	keys := reader.Keys{Ignored: ignored, IgnoredBelow: ignoredBelow, Refused: refused}
+	if o.Build {
+		keys.Ignored = maps.Clone(ignored)
+		delete(keys.Ignored, "build")
+	}
 	ro := reader.Options{Files: o.Files, Stdin: o.Stdin, Env: o.Env, Raw: o.Raw, Rewrite: rewriter(o.Compose)}
 	if o.Compose {
 		ro.Compose = &reader.Compose{Project: o.Name}

@@ -136,7 +136,6 @@ func TestWrongFiles(t *testing.T) {
 		"- a\n":                                                 ":1: this is not a stack file",
 		"services: {}\n":                                        "there is no service in it",
 		"services:\n  web:\n    command: sh\n":                  ":2: service web: it has no image",
-		"services:\n  web:\n    build: .\n":                     ":3: service web: it has no image: build it",
 		"services:\n  web:\n    image: \"nginx\n":               ":3:",
 		service("umask: 0077"):                                  ":4: umask is not supported: set it in the entrypoint",
 		service("comand: sh"):                                   ":4: ",

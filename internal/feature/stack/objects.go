@@ -39,8 +39,9 @@ type Objects struct {
 	// only members of Services.
 	DependsOn map[string][]Dependency `json:",omitempty"`
 
-	file   *File         // nil if they aren't of stack files
-	former *formerDeploy // nil if they aren't of a rollback
+	file   *File           // nil if they aren't of stack files
+	left   map[string]bool // services of the files that the deploy leaves as they are, by name
+	former *formerDeploy   // nil if they aren't of a rollback
 }
 
 // Blob is a secret or a config.
@@ -81,6 +82,9 @@ type Service struct {
 
 	chosen    []chosenAddress
 	macs      []chosenAddress
+	key       string               // its name in the files
+	unnamed   bool                 // it is built, and the files name no image
+	built     string               // the image with its digest that this deploy has built
 	onlyBuilt bool                 // its pull_policy is build
 	pull      string               // the policy of an ImageResolveRequest
 	platform  string               // as the file names it

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
 	"github.com/shoalnet/shoal/internal/feature/docker"
 	"github.com/shoalnet/shoal/internal/feature/routes/certpem"
@@ -71,6 +72,8 @@ type Plan struct {
 	node     string          // ID of the node whose agent is asked
 	level    int             // the cluster's feature level
 	images   map[string]resolved
+	version  uint64 // of the stack's history, before the plan looked at the cluster
+	again    func(context.Context) (*Plan, error)
 
 	versions map[object]*shoalv1.Blob // the new versions of secrets and configs, without data
 	services map[string]*servicePlan  // by name
@@ -187,6 +190,13 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 		return nil, err
 	}
 	p.node, p.level = info.GetNode().GetId(), int(info.ClusterLevel)
+	asked := o
+	p.again = func(ctx context.Context) (*Plan, error) { return NewPlan(ctx, c, asked, s) }
+	if p.recorded() && p.level >= levels.V1_2 {
+		if _, p.version, err = p.lastDeploy(ctx); err != nil {
+			return nil, err
+		}
+	}
 	now, err := look(ctx, c, p.node)
 	if err != nil {
 		return nil, err
@@ -194,6 +204,7 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	if err := p.checkReading(now); err != nil {
 		return p, err
 	}
+	p.sendProjectFiles(now)
 	if err := p.findHomes(ctx, now); err != nil {
 		return p, err
 	}
@@ -261,7 +272,7 @@ func (p *Plan) others(ctx context.Context, now cluster) error {
 	current, owns := p.current(now), p.c.Owns(ctx)
 	for _, name := range slices.Sorted(maps.Keys(now.services)) {
 		is := now.services[name]
-		if _, ok := wanted[name]; ok {
+		if _, ok := wanted[name]; ok || is.GetSpec().GetLabels()[spec.LabelOneOff] != "" {
 			continue
 		}
 		prunes := p.settings.Prune && !p.objects.skips(name)
@@ -509,6 +520,10 @@ func (p *Plan) plan(ctx context.Context, file *Service, now cluster) error {
 func (p *Plan) retry(ctx context.Context, v *servicePlan) error {
 	if u := api.ToUpdateStatus(v.is.UpdateStatus); u.Paused() && !v.updated {
 		v.updated, v.fields = true, []string{"resumes: " + u.Message}
+	}
+	if v.is.GetStopped() && p.objects.former == nil {
+		v.retried, v.fields = true, append(v.fields, "starts: it is stopped")
+		return nil
 	}
 	if v.want.Job() && p.objects.former != nil {
 		return nil // a rollback runs no job

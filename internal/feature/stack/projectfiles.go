@@ -1,23 +1,17 @@
 package stack
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
-	"github.com/shoalnet/shoal/internal/base/conceal"
-	"github.com/shoalnet/shoal/internal/feature/stack/internal/reader"
 	"github.com/shoalnet/shoal/spec"
 )
 
@@ -33,26 +27,52 @@ type localMount struct {
 	running *spec.Mount
 }
 
-// fitLocalMounts replaces the plan's objects by those in which no local file becomes an empty directory.
-func (p *Plan) fitLocalMounts(ctx context.Context, now cluster) error {
+// sendProjectFiles replaces the plan's objects by a copy in which the project's files travel as configs. A service keeps a
+// mount that it has, because somebody may edit or renew its files on the node.
+func (p *Plan) sendProjectFiles(now cluster) {
 	if p.objects.file == nil {
-		return nil
+		return
 	}
 	o := *p.objects
 	o.Services, o.Blobs = slices.Clone(o.Services), slices.Clone(o.Blobs)
 	p.objects = &o
-	var errs []error
 	for i := range o.Services {
 		v := &o.Services[i]
 		c := *v.Spec.TaskTemplate.ContainerSpec
 		mounts := c.Mounts
 		c.Mounts, c.Configs, c.Secrets = nil, slices.Clone(c.Configs), slices.Clone(c.Secrets)
 		v.Spec.TaskTemplate.ContainerSpec = &c
-		is := v.deployed(now.services[v.Spec.Name])
+		var sent []string
+		for _, m := range mounts {
+			local := o.file.localMount(m, v.deployed(now.services[v.Spec.Name]))
+			if local != nil && local.running == nil && o.send(&c, local, mounts) {
+				sent = append(sent, m.Source)
+			} else {
+				c.Mounts = append(c.Mounts, m)
+			}
+		}
+		if len(sent) > 0 {
+			v.tie = o.file.tie(o.file.Project.Services[v.key], sent)
+		}
+	}
+}
+
+// fitLocalMounts sees to it that no other local file becomes an empty directory.
+func (p *Plan) fitLocalMounts(ctx context.Context, now cluster) error {
+	o := p.objects
+	if o.file == nil {
+		return nil
+	}
+	var errs []error
+	for i := range o.Services {
+		v := &o.Services[i]
+		c, is := v.Spec.TaskTemplate.ContainerSpec, v.deployed(now.services[v.Spec.Name])
+		mounts := c.Mounts
+		c.Mounts = nil
 		for _, m := range mounts {
 			if local := o.file.localMount(m, is); local == nil {
 				c.Mounts = append(c.Mounts, m)
-			} else if err := p.fitLocalMount(ctx, v, local, is); err != nil {
+			} else if err := p.fitLocalMount(ctx, v, local, mounts); err != nil {
 				errs = append(errs, v.located(err))
 			}
 		}
@@ -124,23 +144,17 @@ func (m *localMount) suits(kind string) bool {
 }
 
 // fitLocalMount gives a service a mount, or a config in its place.
-func (p *Plan) fitLocalMount(ctx context.Context, v *Service, m *localMount, is *shoalv1.Service) error {
+func (p *Plan) fitLocalMount(ctx context.Context, v *Service, m *localMount, all []mount.Mount) error {
 	constraints := v.Spec.TaskTemplate.Placement.Constraints
 	if home, ok := p.homes[v.Spec.Name]; ok {
 		constraints = home.constraints
 	}
 	nodes := p.disks.survey(ctx, constraints, m.Source, m.suits)
-	everywhere := len(nodes.lack) == 0 && !nodes.partial
 	global := v.Spec.Mode.Global != nil || v.Spec.Mode.GlobalJob != nil
 	globalLacks := global && m.shipped && len(nodes.lack) > 0
 	missed := nodes.nowhere() || globalLacks
-	if b, ok := p.objects.blobOf(m); ok {
-		// A service keeps a file of its node, which somebody may edit or renew there.
-		newAndPartial := m.running == nil && !everywhere
-		if uses(is, b) || missed || newAndPartial {
-			p.objects.send(v.Spec.TaskTemplate.ContainerSpec, m, b)
-			return nil
-		}
+	if missed && p.objects.send(v.Spec.TaskTemplate.ContainerSpec, m, all) {
+		return nil
 	}
 	ownData := m.running != nil && m.info.IsDir() && !m.shipped
 	if missed && !ownData {
@@ -170,8 +184,11 @@ func (m *localMount) mayCreate(global bool) bool {
 
 // missing returns the error for a source that some nodes lack.
 func (m *localMount) missing(nodes []string) error {
-	how := "copy it there, or put its files under configs"
+	how := fmt.Sprintf("copy it there, or build it into the image: a deploy sends a directory only with up to %d files of %d MiB together, "+
+		"which all may read, and no other mount inside it", maxSentFiles, maxSentBytes>>20)
 	switch {
+	case m.info.IsDir() && !m.shipped && m.project && !m.ReadOnly:
+		how = "add ':ro' to the mount, so that the deploy sends it, or copy it there, or create an empty directory there to start without its files"
 	case m.info.IsDir() && !m.shipped:
 		how = "copy it there, or create an empty directory there to start without its files"
 	case !m.info.IsDir() && m.project && !m.ReadOnly:
@@ -181,44 +198,4 @@ func (m *localMount) missing(nodes []string) error {
 	}
 	return fmt.Errorf("%s has content on this machine, but not on %s, so the service would miss it at %s: %s",
 		m.Source, spec.Few(nodes), m.Target, how)
-}
-
-var notInBlobNameRE = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
-
-// blobOf returns the config that can stand in for a mount, or the secret if it seems to be one. Only a file of the project
-// can, which no service changes, and whose owner doesn't matter.
-func (o *Objects) blobOf(m *localMount) (_ Blob, ok bool) {
-	if !m.shipped || m.info.IsDir() || m.info.Mode().Perm()&0o004 == 0 {
-		return Blob{}, false
-	}
-	data, err := reader.ReadFile(m.Source)
-	b := Blob{Kind: spec.KindConfig, Labels: stackLabels(o.Stack, nil), Data: data}
-	base := filepath.Base(m.Source)
-	if bytes.Contains(data, []byte("PRIVATE KEY")) || conceal.IsSecret(base) || filepath.Ext(base) == ".env" {
-		b.Kind = spec.KindSecret
-	}
-	// The name is the same from each copy of the project.
-	relative, _ := filepath.Rel(o.file.Project.WorkingDir, m.Source) // both are absolute
-	sum := sha256.Sum256([]byte(o.Stack + "/" + filepath.ToSlash(relative)))
-	b.Name = fmt.Sprintf("%.55s-%x", o.Stack+"_"+notInBlobNameRE.ReplaceAllString(base, "-"), sum[:4])
-	return b, err == nil && api.ToBlob(b.message()).Validate() == nil
-}
-
-// uses reports whether a service has a secret or config. is may be nil.
-func uses(is *shoalv1.Service, b Blob) bool {
-	t := is.GetSpec().GetTask()
-	return slices.ContainsFunc(slices.Concat(t.GetSecrets(), t.GetConfigs()), func(r *shoalv1.BlobRef) bool { return r.GetName() == b.Name })
-}
-
-// send gives a container a secret or config at the target of a mount.
-func (o *Objects) send(c *swarm.ContainerSpec, m *localMount, b Blob) {
-	if !slices.ContainsFunc(o.Blobs, func(other Blob) bool { return other.Name == b.Name }) {
-		o.Blobs = append(o.Blobs, b)
-	}
-	file := swarm.SecretReferenceFileTarget{Name: m.Target, UID: "0", GID: "0", Mode: m.info.Mode().Perm()&0o111 | 0o444}
-	if b.Kind == spec.KindSecret {
-		c.Secrets = append(c.Secrets, &swarm.SecretReference{File: &file, SecretName: b.Name})
-		return
-	}
-	c.Configs = append(c.Configs, &swarm.ConfigReference{File: new(swarm.ConfigReferenceFileTarget(file)), ConfigName: b.Name})
 }

@@ -249,7 +249,7 @@ func TestRefused(t *testing.T) {
 		"wrong include":  {files{"shop.yml": "include: [a.yml]", "a.yml": web("imag: a")}, []string{"a.yml:2: ", "imag"}},
 		"include cycle": {files{"shop.yml": "include: [a.yml]", "a.yml": "include: [shop.yml]"},
 			[]string{"a.yml:1: ", "each other"}},
-		"include conflict": {files{"shop.yml": "include: [a.yml]\n" + web(""), "a.yml": web("user: a")},
+		"include conflict": {files{"shop.yml": "include: [a.yml, b.yml]\n", "a.yml": web("user: a"), "b.yml": web("user: b")},
 			[]string{"shop.yml:1: services.web"}},
 		"extends cycle": {files{"shop.yml": web("extends: {file: shop.yml, service: web}")},
 			[]string{"shop.yml:2: ", "itself"}},
@@ -347,4 +347,13 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestFileChangesWhatItIncludes(t *testing.T) {
+	r, err := deployed(t, map[string]string{
+		"shop.yml": "include: [a.yml]\nservices:\n  web: {environment: {X: own}}\n", "a.yml": web("environment: {X: base, Z: base}"),
+	}, nil)
+	if err != nil || !slices.Equal(r.web.Task.Env, []string{"X=own", "Z=base"}) {
+		t.Errorf("web has %v: %v", r.web.Task.Env, err)
+	}
 }

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/api/rpc"
 	"github.com/shoalnet/shoal/internal/base/sleep"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -110,4 +112,73 @@ func awaitEnd(ctx context.Context, c *client.Client, chosen func(*shoalv1.Task) 
 			return ctx.Err()
 		}
 	}
+}
+
+// DeleteWithVolumes is [Delete] that waits, and then removes the volumes that the stack's services have created. It also does
+// that for a stack that was removed before. External volumes stay.
+func DeleteWithVolumes(ctx context.Context, c *client.Client, stack string, say func(string)) error {
+	volumes, err := volumesOfStack(ctx, c, stack)
+	if err != nil {
+		return err
+	}
+	err = Delete(ctx, c, stack, true, say)
+	if err != nil && (!errors.Is(err, ErrNothing) || len(volumes) == 0) {
+		return err
+	}
+	var errs []error
+	for _, v := range volumes {
+		say("Removing volume " + v.name + " on " + v.node.GetName())
+		_, err := c.Node.VolumeRemove(rpc.OnNode(ctx, v.node.GetId()), &shoalv1.VolumeRemoveRequest{Name: v.name})
+		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+			errs = append(errs, during(Change{Action: Remove, Kind: "volume", Name: v.name + " on " + v.node.GetName()}, err))
+		}
+	}
+	return partial(joined(errs...), 1)
+}
+
+type volumeOnNode struct {
+	name string
+	node *shoalv1.NodeInfo
+}
+
+// volumesOfStack returns the volumes that have the stack's label, and those without names that its replicas have. It fails
+// if a node that is known to have one doesn't answer.
+func volumesOfStack(ctx context.Context, c *client.Client, stack string) (out []volumeOnNode, _ error) {
+	known, err := c.Volumes(ctx, &shoalv1.ListVolumesRequest{Copies: true})
+	if err != nil {
+		return nil, err
+	}
+	nodes, _, err := c.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now, err := look(ctx, c, "")
+	if err != nil {
+		return nil, err
+	}
+	foreign := func(service string) bool { return now.services[service].GetSpec().GetLabels()[LabelStack] != stack }
+	used := map[string]bool{} // by this stack alone
+	for _, v := range known.GetCopies() {
+		if len(v.GetWriters()) > 0 && !slices.ContainsFunc(v.GetWriters(), foreign) {
+			used[v.GetName()] = true
+		}
+	}
+	for _, n := range nodes {
+		if !slices.ContainsFunc(known.GetCopies(), func(v *shoalv1.VolumeCopy) bool { return v.GetNode() == n.GetId() }) && n.GetStatus() != spec.NodeReady {
+			continue
+		}
+		resp, err := c.Node.VolumeList(rpc.OnNode(ctx, n.GetId()), &shoalv1.VolumeListRequest{})
+		own := func(v *shoalv1.VolumeCopy) bool {
+			return v.GetNode() == n.GetId() && strings.HasPrefix(v.GetName(), stack+"_")
+		}
+		if err != nil && slices.ContainsFunc(known.GetCopies(), own) {
+			return nil, fmt.Errorf("nothing was removed, because %s has a volume of stack %s and doesn't answer: %s", n.GetName(), stack, client.Message(err))
+		}
+		for _, v := range resp.GetVolumes() {
+			if v.GetLabels()[LabelStack] == stack || v.GetAnonymous() && used[v.GetName()] {
+				out = append(out, volumeOnNode{v.GetName(), n})
+			}
+		}
+	}
+	return out, nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/distribution/reference"
@@ -14,15 +13,17 @@ import (
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/levels"
 	"github.com/shoalnet/shoal/spec"
 )
 
-// A rollback is a deploy whose objects come from the managers' record, and not from files. They are only those that the
-// last deploy has changed.
+// A rollback is a deploy whose objects come from the managers' record, and not from files. They may be only some of
+// the stack's.
 
 // formerDeploy is what a rollback needs beside its objects.
 type formerDeploy struct {
-	version uint64   // of the record
+	version uint64   // of the history
+	to      int32    // as the user has asked
 	until   int64    // when the deploy began, in Unix milliseconds
 	added   []string // the services to remove
 }
@@ -35,18 +36,33 @@ func (f *formerDeploy) removes(service string) bool {
 	return f != nil && slices.Contains(f.added, service)
 }
 
-// NewRollback returns the plan that undoes a stack's last deploy or rollback, and the time at which that began. After a
-// rollback that has failed, the plan continues that one. Like [NewPlan], it changes nothing.
-func NewRollback(ctx context.Context, c *client.Client, stack string) (*Plan, time.Time, error) {
+// NewRollback returns the plan that brings a stack back to one of its deploys, and that deploy. The number 0 stands for the
+// last one that ran well. Like [NewPlan], it changes nothing.
+func NewRollback(ctx context.Context, c *client.Client, stack string, to int32) (*Plan, *shoalv1.Deploy, error) {
 	if err := spec.ValidateName("stack", stack); err != nil {
-		return nil, time.Time{}, err
+		return nil, nil, err
 	}
-	f, err := c.Control.ShowFormerDeploy(ctx, &shoalv1.ShowFormerDeployRequest{Stack: stack})
+	info, err := c.Local.Info(ctx, &shoalv1.InfoRequest{})
+	if level := int(info.GetClusterLevel()); err == nil && level > 0 && level < levels.V1_2 {
+		err = errors.New("the cluster's upgrade isn't complete: upgrade all managers first, or deploy the former files")
+	}
 	if err != nil {
-		return nil, time.Time{}, whyNoRollback(ctx, c, stack, err)
+		return nil, nil, err
 	}
-	p, err := newPlan(ctx, c, formerObjects(f), Settings{})
-	return p, time.UnixMilli(f.GetUntilMs()), err
+	f, err := c.Control.ShowFormerDeploy(ctx, &shoalv1.ShowFormerDeployRequest{Stack: stack, To: to})
+	if err != nil {
+		return nil, nil, whyNoRollback(ctx, c, stack, err)
+	}
+	p, err := newPlan(ctx, c, formerObjects(f, to), Settings{})
+	if err != nil {
+		return nil, nil, err
+	}
+	// By then, the managers name the same deploy for the rollback that has begun.
+	p.again = func(ctx context.Context) (*Plan, error) {
+		again, _, err := NewRollback(ctx, c, stack, to)
+		return again, err
+	}
+	return p, f.GetDeploy(), nil
 }
 
 // whyNoRollback returns the error for a record that the managers don't give, or one that says more.
@@ -63,8 +79,8 @@ func whyNoRollback(ctx context.Context, c *client.Client, stack string, err erro
 }
 
 // formerObjects returns a record as the objects of a deploy.
-func formerObjects(f *shoalv1.ShowFormerDeployResponse) *Objects {
-	o := &Objects{Stack: f.GetStack(), former: &formerDeploy{f.GetVersion(), f.GetUntilMs(), f.GetAdded()}, DependsOn: formerOrder(f)}
+func formerObjects(f *shoalv1.ShowFormerDeployResponse, to int32) *Objects {
+	o := &Objects{Stack: f.GetStack(), former: &formerDeploy{f.GetVersion(), to, f.GetUntilMs(), f.GetAdded()}, DependsOn: formerOrder(f)}
 	for _, name := range f.GetLostNetworks() {
 		o.Needs = append(o.Needs, Need{Kind: "network", Name: name})
 	}

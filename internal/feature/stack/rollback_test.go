@@ -43,13 +43,3 @@ func TestFormerOrderCanBeMet(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
-
-func TestNewLoginIsNoChangeToRollBack(t *testing.T) {
-	is := &shoalv1.Service{Spec: api.ServiceSpec(withLogin("web:1", "old"))}
-	for image, want := range map[string]bool{"web:1": false, "web:2": true} {
-		v := &servicePlan{file: &Service{}, is: is, want: withLogin(image, "new"), updated: true}
-		if got := v.getsOtherSpec(); got != want {
-			t.Errorf("with %s: %t", image, got)
-		}
-	}
-}

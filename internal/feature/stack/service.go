@@ -29,10 +29,11 @@ import (
 // with the same things left out, so that either finds what the other made unchanged.
 func (f *File) service(stack string, s types.ServiceConfig) (out Service, err error) {
 	located := func(err error) error { return f.located(s.Name, err) }
+	unnamed := s.Image == "" && s.Build != nil
+	if unnamed {
+		s.Image = builtName(stack, s.Name)
+	}
 	if s.Image == "" && !hasBackends(s) {
-		if s.Build != nil {
-			return out, located(wrong("build", "it has no image: build it, push or load it, and name it with 'image:'"))
-		}
 		return out, located(errors.New("it has no image: name one with 'image:'"))
 	}
 	d := types.DeployConfig{}
@@ -97,7 +98,11 @@ func (f *File) service(stack string, s types.ServiceConfig) (out Service, err er
 	out.chosen, out.macs = f.chosenAddresses(stack, s), f.chosenMACs(stack, s)
 	out.platform, out.pull, out.onlyBuilt = s.Platform, resolvePolicy(s), s.PullPolicy == types.PullPolicyBuild
 	out.namesPause = namesPause(d)
-	out.Place, out.tie = f.sources.Place("services", s.Name), f.tie(s)
+	if unnamed {
+		out.pull, out.unnamed = spec.PullNever, true // a registry's image of that name would be a stranger's
+	}
+	out.key = s.Name
+	out.Place, out.tie = f.sources.Place("services", s.Name), f.tie(s, nil)
 	if f.compose && out.tie != "" {
 		out.anchor = f.anchorOf(s)
 	}

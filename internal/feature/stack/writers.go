@@ -130,9 +130,9 @@ func (p *Plan) checkWriter(v *servicePlan, s *shoalv1.Service, what string) erro
 		"data: %s", name, what, how))
 }
 
-// skips reports whether the files have a service, and their profiles leave it out.
+// skips reports whether the files have a service, and their profiles or the user leave it out.
 func (o *Objects) skips(service string) bool {
-	return o.file != nil && slices.ContainsFunc(o.file.Project.DisabledServiceNames(), func(name string) bool {
+	return o.left[service] || o.file != nil && slices.ContainsFunc(o.file.Project.DisabledServiceNames(), func(name string) bool {
 		return o.file.serviceName(o.Stack, name) == service
 	})
 }

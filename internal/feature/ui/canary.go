@@ -41,7 +41,7 @@ func (p *plan) promote(svc *shoalv1.Service) error {
 	p.Title, p.Command = "Promote the canary of "+name, "shoal svc promote "+name
 	p.service = &shoalv1.UpdateServiceRequest{Ref: svc.GetId(), Version: svc.GetVersion(), Promote: true}
 	p.Lines = differences(svc.GetSpec(), c.GetSpec())
-	return p.replaceAll(svc, c.GetSpec())
+	return nil
 }
 
 func (p *plan) endCanary(svc *shoalv1.Service) {

@@ -194,3 +194,9 @@ func (f *fake) Doctor(context.Context, *shoalv1.DoctorRequest) (*shoalv1.DoctorR
 	defer f.mu.Unlock()
 	return &shoalv1.DoctorResponse{Checks: copies(f.checks)}, nil
 }
+
+// CheckChanges answers as if each service had three replicas, and no node had room.
+func (f *fake) CheckChanges(_ context.Context, req *shoalv1.CheckChangesRequest) (*shoalv1.CheckChangesResponse, error) {
+	effects := &shoalv1.Effects{Starts: req.GetChanges()[0].GetRequest().GetReplicas() - 3, Tasks: map[string]string{"t1": "stuck: no suitable node"}}
+	return &shoalv1.CheckChangesResponse{Results: []*shoalv1.CheckChangesResponse_Result{{Effects: effects}}}, nil
+}

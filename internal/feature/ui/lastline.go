@@ -2,7 +2,6 @@ package ui
 
 import (
 	"context"
-	"regexp"
 	"sync"
 	"time"
 
@@ -16,6 +15,9 @@ import (
 
 // lastLineTail is how many lines are read to find one that isn't empty.
 const lastLineTail = 10
+
+// sameMoment is how much later than a line of standard error one of standard output can be noted that was written before it.
+const sameMoment = 100 * time.Millisecond
 
 // lastLines reads the last line of output of the replicas that problems are about, one at a time.
 type lastLines struct {
@@ -89,17 +91,24 @@ func (l *lastLines) run(ctx context.Context, c *client.Client, changed func(serv
 	}
 }
 
-var terminalColours = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-
 func readLastLine(ctx context.Context, c *client.Client, t *shoalv1.Task) (last string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeWait)
 	defer cancel()
+	var lastError string // the two streams are read side by side, so their order isn't sure
+	var at, errorAt int64
 	line := func(_ *shoalv1.Task, m *shoalv1.LogsResponse) {
-		if text := prose.Short(terminalColours.ReplaceAllString(string(m.Line[:min(len(m.Line), maxLine)]), "")); text != "" {
-			last = text
+		text := prose.Short(plainLine(m.GetLine()))
+		if text != "" {
+			last, at = text, m.GetAtNs()
+		}
+		if text != "" && m.GetStderr() {
+			lastError, errorAt = text, m.GetAtNs()
 		}
 	}
 	// TaskLogs may change the task.
 	err = c.TaskLogs(ctx, proto.CloneOf(t), client.LogOptions{Tail: lastLineTail}, client.LogSink{Line: line, Note: func(*shoalv1.Task, string) {}})
+	if time.Duration(at-errorAt) < sameMoment {
+		last = lastError
+	}
 	return last, err
 }

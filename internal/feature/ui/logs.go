@@ -2,20 +2,24 @@ package ui
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/base/printable"
 	"github.com/shoalnet/shoal/internal/feature/ui/problems"
+	"github.com/shoalnet/shoal/spec"
 )
 
 const (
 	maxLine   = 8 << 10 // bytes of a line of output
-	tailLines = 100     // of each replica, from before the page was opened
+	tailLines = 1000    // of each replica, from before the page was opened
 	// Lines are sent in batches. A service that writes more loses the oldest lines of a batch.
 	batchEvery = 250 * time.Millisecond
 	batchLines = 1000
@@ -28,6 +32,7 @@ type logLine struct {
 	Stderr bool   `json:"stderr,omitempty"`
 	Note   bool   `json:"note,omitempty"`
 	Text   string `json:"text"`
+	Run    string `json:"run,omitempty"` // ID of a job's task
 }
 
 // batch collects the newest lines.
@@ -90,11 +95,17 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error 
 			pending.add(logLine{Task: name(t), At: time.Now().UnixMilli(), Note: true, Text: text})
 		}
 		line := func(t *shoalv1.Task, m *shoalv1.LogsResponse) {
-			text := strings.TrimRight(string(m.Line[:min(len(m.Line), maxLine)]), "\r\n")
-			pending.add(logLine{Task: name(t), At: m.AtNs / 1e6, Stderr: m.Stderr, Text: text})
+			l := logLine{Task: name(t), At: m.GetAtNs() / 1e6, Stderr: m.GetStderr(), Text: plainLine(m.GetLine())}
+			if (spec.ServiceSpec{Mode: svc.GetSpec().GetMode()}).Job() {
+				l.Run = t.GetId()
+			}
+			pending.add(l)
 		}
 		options := client.LogOptions{Follow: true, Tail: tailLines}
-		if err := s.cfg.Client.ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), options, client.LogSink{Line: line, Note: note}); err != nil {
+		if text := r.URL.Query().Get("search"); text != "" {
+			options.Pattern = "(?i)" + regexp.QuoteMeta(text)
+		}
+		if err := s.cfg.Client.Logs(ctx, []*shoalv1.Service{svc}, options, client.LogSink{Line: line, Note: note}); err != nil {
 			note(nil, client.Message(err))
 		}
 	}()
@@ -103,4 +114,17 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, _ *session) error 
 		return lines, lines != nil
 	})
 	return nil
+}
+
+// terminalCodes are the sequences that move a terminal's cursor, or set its colours, title or characters.
+var terminalCodes = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)?|[ -/]*[0-~])`)
+
+// plainLine returns what a terminal would leave of a line, and marks one that is too long.
+func plainLine(line []byte) string {
+	more := ""
+	if len(line) > maxLine {
+		line, more = line[:maxLine], fmt.Sprintf(" … (%d more bytes)", len(line)-maxLine)
+	}
+	text := strings.TrimRight(terminalCodes.ReplaceAllString(strings.ToValidUTF8(string(line), ""), ""), "\r\n")
+	return printable.Except(text[strings.LastIndexByte(text, '\r')+1:], "\t") + more
 }

@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 
-	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/internal/diagnosis/prose"
 	"github.com/shoalnet/shoal/internal/feature/ui/problems"
@@ -43,7 +44,7 @@ func (s *Server) planNode(ctx context.Context, id, to string) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	services, err := c.Services(ctx)
+	effects, err := s.try(ctx, p, &shoalv1.Change{UpdateNode: p.node})
 	if err != nil {
 		return nil, err
 	}
@@ -52,30 +53,22 @@ func (s *Server) planNode(ctx context.Context, id, to string) (*plan, error) {
 		return nil, err
 	}
 	p.Title, p.Lines = "Drain "+n.Name, []string{"The node gets no new tasks."}
-	p.drain(p.drainVolumes(tasks, volumes), services, slices.Delete(nodes, i, i+1))
+	p.drain(p.drainVolumes(tasks, volumes), effects.GetTasks())
 	return p, nil
 }
 
 // drain describes what becomes of a node's tasks.
-func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others []*shoalv1.NodeInfo) {
-	specs := map[string]*shoalv1.ServiceSpec{}
-	for _, s := range services {
-		specs[s.Id] = s.Spec
-	}
-	var move, stay, stop, homeless, jobs []string
+func (p *plan) drain(tasks []*shoalv1.Task, fates map[string]string) {
+	names, stuck := map[string][]string{}, map[string][]string{}
 	for _, t := range tasks {
-		switch s := specs[t.Service]; {
-		case !problems.Wanted(t):
-		case s == nil:
-			stay = append(stay, t.Name)
-		case spec.ServiceSpec{Mode: s.GetMode()}.Job():
-			jobs = append(jobs, s.GetName())
-		case spec.ServiceSpec{Mode: s.Mode}.Global():
-			stop = append(stop, s.Name)
-		case !slices.ContainsFunc(others, func(n *shoalv1.NodeInfo) bool { return takes(n, s) }):
-			homeless = append(homeless, problems.ShortName(t))
-		default:
-			move = append(move, problems.ShortName(t))
+		fate, why, _ := strings.Cut(fates[t.GetId()], ": ")
+		if why != "" {
+			stuck[why] = append(stuck[why], problems.ShortName(t))
+		} else if fate == "stops" || fate == "ends" {
+			service, _, _ := strings.Cut(t.GetName(), ".")
+			names[fate] = append(names[fate], service)
+		} else {
+			names[fate] = append(names[fate], problems.ShortName(t))
 		}
 	}
 	list := func(to *[]string, text string, names []string) {
@@ -83,22 +76,13 @@ func (p *plan) drain(tasks []*shoalv1.Task, services []*shoalv1.Service, others 
 			*to = append(*to, text+": "+spec.Few(names)+".")
 		}
 	}
-	list(&p.Lines, prose.Many(len(move), "replica moves", "replicas move")+" to other nodes, if these have room", move)
-	list(&p.Lines, "Jobs run to their end", jobs)
-	list(&p.Lines, "Global services stop there last", stop)
-	list(&p.Warnings, "Tasks without a service keep running there", stay)
-	list(&p.Warnings, "These replicas keep running there, because no other node can take them", homeless)
-	p.Lines = append(p.Lines, "Switch the machine off when it has no tasks. The command below waits for that.")
-}
-
-// takes reports whether a node accepts tasks, and meets a service's constraints.
-func takes(info *shoalv1.NodeInfo, s *shoalv1.ServiceSpec) bool {
-	if info.Status != spec.NodeReady || info.Availability != spec.AvailabilityActive {
-		return false
+	list(&p.Lines, prose.Many(len(names["moves"]), "replica moves", "replicas move")+" to other nodes", names["moves"])
+	list(&p.Lines, "Jobs run to their end", names["ends"])
+	list(&p.Lines, "Global services stop there last", names["stops"])
+	list(&p.Warnings, "Tasks without a service keep running there", names["stays"])
+	for _, why := range slices.Sorted(maps.Keys(stuck)) {
+		list(&p.Warnings, "These replicas keep running there, because no other node can take them", stuck[why])
+		p.Warnings[len(p.Warnings)-1] += " " + prose.Sentence(why)
 	}
-	return !slices.ContainsFunc(s.Constraints, func(text string) bool {
-		c, err := spec.ParseConstraint(text)
-		n, nodeErr := api.ToNode(info)
-		return err == nil && nodeErr == nil && !c.Match(n)
-	})
+	p.Lines = append(p.Lines, "Switch the machine off when it has no tasks. The command below waits for that.")
 }

@@ -3,9 +3,11 @@ package ui
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"connectrpc.com/connect"
 	shellquote "github.com/kballard/go-shellquote"
 	"google.golang.org/protobuf/proto"
 
@@ -28,53 +30,66 @@ func (s *Server) planService(ctx context.Context, ch change) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Version: svc.Version}
-	if api.ToUpdateStatus(svc.UpdateStatus).Active() {
-		p.Warnings = append(p.Warnings, "An update of this service hasn't finished yet.")
-	}
 	switch ch.Action {
 	case "scale":
-		return p, p.scale(svc, ch.Replicas)
+		err = p.scale(svc, ch.Replicas)
 	case "restart":
-		return p, p.restart(svc)
+		p.restart(svc)
 	case "rollback":
-		return p, p.rollBack(svc)
+		err = p.rollBack(svc)
 	case "promote":
-		return p, p.promote(svc)
+		err = p.promote(svc)
 	case "update":
-		return p, p.update(ctx, s.cfg.Client, svc, ch)
+		err = p.update(ctx, s.cfg.Client, svc, ch)
+	default:
+		err = bad("%q is no change of a service", ch.Action)
 	}
-	return nil, bad("%q is no change of a service", ch.Action)
+	if err != nil {
+		return nil, err
+	}
+	if api.ToUpdateStatus(svc.GetUpdateStatus()).Active() {
+		p.Warnings = append(p.Warnings, "An update of this service hasn't finished yet.")
+	}
+	effects, err := s.try(ctx, p, &shoalv1.Change{Request: p.service})
+	if err != nil {
+		return nil, err
+	}
+	p.describe(svc, effects)
+	return p, nil
+}
+
+// try has the managers make a change on a copy of their state. It fails if they would refuse it.
+func (s *Server) try(ctx context.Context, p *plan, ch *shoalv1.Change) (*shoalv1.Effects, error) {
+	resp, err := s.cfg.Client.Control.CheckChanges(ctx, &shoalv1.CheckChangesRequest{Changes: []*shoalv1.Change{ch}, Effects: true})
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.GetResults() {
+		if r.GetCode() != 0 {
+			return nil, connect.NewError(connect.Code(r.GetCode()), errors.New(r.GetError()))
+		}
+		for _, w := range r.GetWarnings() {
+			p.Warnings = append(p.Warnings, prose.Sentence(w))
+		}
+		return r.GetEffects(), nil
+	}
+	return nil, errors.New("the managers have given no plan")
 }
 
 func (p *plan) scale(svc *shoalv1.Service, to *int32) error {
 	if to == nil || *to < 0 || *to > maxReplicas {
 		return bad("the number of replicas is 0 to %d", maxReplicas)
 	}
-	if err := client.EditService(svc).SetReplicas(*to); err != nil {
-		return bad("%s", err)
-	}
-	name, was := svc.Spec.Name, svc.Spec.Replicas
-	p.Title, p.Command = fmt.Sprintf("Scale %s from %d to %d", name, was, *to), fmt.Sprintf("shoal svc scale %s=%d", name, *to)
-	switch more := int(*to - was); {
-	case more > 0:
-		p.Lines = []string{prose.Many(more, "replica starts", "replicas start") + " on the nodes that fit and have the fewest."}
-	case more < 0:
-		p.Lines = []string{prose.Many(-more, "replica leaves the load balancers, and then stops.", "replicas leave the load balancers, and then stop.")}
-	default:
-		p.Lines = []string{"Nothing changes."}
-	}
-	if *to == 0 {
-		p.Warnings = append(p.Warnings, "No replica is left, so all connections to this service are refused.")
-	}
-	p.service = &shoalv1.UpdateServiceRequest{Ref: svc.Id, Version: svc.Version, Replicas: to}
+	name := svc.GetSpec().GetName()
+	p.Title, p.Command = fmt.Sprintf("Scale %s from %d to %d", name, svc.GetSpec().GetReplicas(), *to), fmt.Sprintf("shoal svc scale %s=%d", name, *to)
+	p.service = &shoalv1.UpdateServiceRequest{Ref: svc.GetId(), Version: svc.GetVersion(), Replicas: to}
 	return nil
 }
 
-func (p *plan) restart(svc *shoalv1.Service) error {
+func (p *plan) restart(svc *shoalv1.Service) {
 	e := client.EditService(svc)
 	e.Spec.ForceUpdate++
-	p.Title, p.Command, p.service = "Restart "+svc.Spec.Name, "shoal svc update --force "+svc.Spec.Name, e.Request()
-	return p.replaceAll(svc, e.Spec)
+	p.Title, p.Command, p.service = "Restart "+svc.GetSpec().GetName(), "shoal svc update --force "+svc.GetSpec().GetName(), e.Request()
 }
 
 func (p *plan) rollBack(svc *shoalv1.Service) error {
@@ -82,17 +97,12 @@ func (p *plan) rollBack(svc *shoalv1.Service) error {
 		p.endCanary(svc)
 		return nil
 	}
-	if svc.PreviousSpec == nil {
-		return bad("service %s has no previous version to go back to", svc.Spec.Name)
+	if svc.GetPreviousSpec() == nil {
+		return bad("service %s has no previous version to go back to", svc.GetSpec().GetName())
 	}
-	p.Title, p.Command = "Roll back "+svc.Spec.Name, "shoal svc rollback "+svc.Spec.Name
-	p.service = &shoalv1.UpdateServiceRequest{Ref: svc.Id, Version: svc.Version, Rollback: true}
-	p.Lines = differences(svc.Spec, svc.PreviousSpec)
-	previous, err := api.ToServiceSpec(svc.PreviousSpec)
-	if err != nil {
-		return err
-	}
-	p.replace("Replicas that differ from the previous version are", client.Desired(svc), inForce(svc, previous.RollbackPolicy()))
+	p.Title, p.Command = "Roll back "+svc.GetSpec().GetName(), "shoal svc rollback "+svc.GetSpec().GetName()
+	p.service = &shoalv1.UpdateServiceRequest{Ref: svc.GetId(), Version: svc.GetVersion(), Rollback: true}
+	p.Lines = differences(svc.GetSpec(), svc.GetPreviousSpec())
 	return nil
 }
 
@@ -119,7 +129,7 @@ func (p *plan) update(ctx context.Context, c *client.Client, svc *shoalv1.Servic
 	if p.Lines = differences(svc.Spec, e.Spec); len(p.Lines) == 0 {
 		return bad("the service runs this already: enter another image or other arguments")
 	}
-	return p.replaceAll(svc, e.Spec)
+	return nil
 }
 
 // pin adds the current digest to an image's name, as 'shoal svc update' does.
@@ -143,42 +153,12 @@ func (p *plan) pin(ctx context.Context, c *client.Client, svc *shoalv1.Service, 
 	return p.Image
 }
 
-// inForce returns a policy as it applies to a service.
-func inForce(svc *shoalv1.Service, p spec.UpdateConfig) spec.UpdateConfig {
-	return (&spec.Service{Stable: svc.GetStable()}).InForce(p)
-}
-
-func (p *plan) replaceAll(svc *shoalv1.Service, with *shoalv1.ServiceSpec) error {
-	next, err := api.ToServiceSpec(with)
-	if err != nil {
-		return err
-	}
-	p.replace(prose.Many(client.Desired(svc), "replica is", "replicas are"), client.Desired(svc), inForce(svc, next.UpdatePolicy()))
-	return nil
-}
-
-// replace describes how a policy replaces replicas.
-func (p *plan) replace(subject string, replicas int, policy spec.UpdateConfig) {
-	pace := fmt.Sprintf("%d at a time", policy.Parallelism)
-	if policy.Parallelism == 0 {
-		pace = "all at once"
-	}
-	order := "Each old replica runs until the new one is ready."
-	if policy.Order == spec.StopFirst {
-		order = "Each old replica stops before the new one starts."
-		if policy.Parallelism == 0 || policy.Parallelism >= replicas {
-			p.Warnings = append(p.Warnings, "The service refuses connections until a new replica is ready.")
-		}
-	}
-	failure := map[string]string{spec.FailureContinue: "the change continues", spec.FailureRollback: "the service is rolled back"}[policy.FailureAction]
-	p.Lines = append(p.Lines, subject+" replaced, "+pace+".", order, "If new replicas fail, "+cmp.Or(failure, "the change pauses")+".")
-}
-
 // differences lists what a new spec changes. Of most settings it gives only the names, because
 // values such as variables can be secret.
 func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 	add := func(what, a, b string) {
 		if a != b {
+			a, b = fromDifference(a, b)
 			out = append(out, fmt.Sprintf("%s: %s → %s", what, cmp.Or(prose.Short(a), "none"), cmp.Or(prose.Short(b), "none")))
 		}
 	}
@@ -205,4 +185,17 @@ func differences(was, now *shoalv1.ServiceSpec) (out []string) {
 		out = append(out, "These settings change: "+strings.Join(others, ", ")+".")
 	}
 	return out
+}
+
+// fromDifference returns two long texts from a few words before their first difference.
+func fromDifference(a, b string) (string, string) {
+	const before = 60 // bytes
+	same := 0
+	for same < min(len(a), len(b)) && a[same] == b[same] {
+		same++
+	}
+	if same <= 2*before {
+		return a, b
+	}
+	return "…" + strings.ToValidUTF8(a[same-before:], ""), "…" + strings.ToValidUTF8(b[same-before:], "")
 }

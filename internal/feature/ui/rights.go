@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -23,6 +22,9 @@ type signedIn struct {
 	User   string   `json:"user,omitempty"`
 	Role   string   `json:"role,omitempty"`
 	Stacks []string `json:"stacks,omitempty"`
+	// MayDrain and MayReadAudit say what the page offers beside the services' own pages.
+	MayDrain     bool `json:"mayDrain,omitempty"`
+	MayReadAudit bool `json:"mayReadAudit,omitempty"`
 }
 
 func (s *Server) describe(ses *session) signedIn {
@@ -31,6 +33,8 @@ func (s *Server) describe(ses *session) signedIn {
 	if u != nil && !(spec.User{Role: u.GetRole()}).HasRole(spec.RoleDeploy) {
 		out.Scope = ReadOnly
 	}
+	out.MayDrain = out.Scope == Full && (u == nil || u.GetRole() == spec.RoleAdmin)
+	out.MayReadAudit = out.Scope == Full || u != nil
 	return out
 }
 
@@ -65,8 +69,10 @@ func (s *Server) readLogin(ctx context.Context) (struct{}, time.Duration, error)
 // mayReadLogs spares the audit log the refusals of logs that nobody asked for.
 func (s *Server) mayReadLogs(svc *shoalv1.Service) bool {
 	u := s.user.Load()
-	return u == nil || u.GetRole() == spec.RoleAdmin ||
-		u.GetRole() == spec.RoleDeploy && slices.Contains(u.GetStacks(), spec.StackOf(svc.GetSpec().GetLabels()))
+	if u == nil || u.GetRole() == spec.RoleAdmin {
+		return true
+	}
+	return spec.User{Role: u.GetRole(), Stacks: u.GetStacks()}.Deploys(spec.StackOf(svc.GetSpec().GetLabels()))
 }
 
 func denied(why string) error { return connect.NewError(connect.CodePermissionDenied, errors.New(why)) }

@@ -47,24 +47,34 @@ type wayRow struct {
 	Why  string `json:"why,omitempty"`
 }
 
+type runRow struct {
+	At      int64  `json:"at"`
+	Result  string `json:"result"`
+	Message string `json:"message,omitempty"`
+}
+
 type serviceRow struct {
-	Name     string            `json:"name"`
-	Mode     string            `json:"mode"`
-	Want     int               `json:"want"`
-	Running  int               `json:"running"`
-	Stale    int               `json:"stale,omitempty"`    // to be replaced by an update
-	Done     int               `json:"done,omitempty"`     // of a job
-	NextRun  string            `json:"nextRun,omitempty"`  // of a job that waits for a time of its schedule
-	Image    string            `json:"image,omitempty"`    // or the program, or the backends
-	Ports    []string          `json:"ports,omitempty"`    // published
-	Networks []string          `json:"networks,omitempty"` // IDs
-	Update   *updateRow        `json:"update,omitempty"`
-	Canary   *canaryRow        `json:"canary,omitempty"`
-	Routes   []string          `json:"routes,omitempty"` // URLs
-	Problem  *problems.Problem `json:"problem,omitempty"`
-	Guarded  bool              `json:"guarded,omitempty"` // it has rules about who may connect
-	Version  uint64            `json:"version"`
-	Stack    string            `json:"stack,omitempty"`
+	Name           string            `json:"name"`
+	Mode           string            `json:"mode"`
+	Want           int               `json:"want"`
+	Running        int               `json:"running"`
+	Stale          int               `json:"stale,omitempty"`   // to be replaced by an update
+	Done           int               `json:"done,omitempty"`    // of a job
+	NextRun        string            `json:"nextRun,omitempty"` // of a job that waits for a time of its schedule
+	Schedule       string            `json:"schedule,omitempty"`
+	SchedulePaused bool              `json:"schedulePaused,omitempty"`
+	Runs           []runRow          `json:"runs,omitempty"` // the newest first
+	Stopped        bool              `json:"stopped,omitempty"`
+	Image          string            `json:"image,omitempty"`    // or the program, or the backends
+	Ports          []string          `json:"ports,omitempty"`    // published
+	Networks       []string          `json:"networks,omitempty"` // IDs
+	Update         *updateRow        `json:"update,omitempty"`
+	Canary         *canaryRow        `json:"canary,omitempty"`
+	Routes         []string          `json:"routes,omitempty"` // URLs
+	Problem        *problems.Problem `json:"problem,omitempty"`
+	Guarded        bool              `json:"guarded,omitempty"` // it has rules about who may connect
+	Version        uint64            `json:"version"`
+	Stack          string            `json:"stack,omitempty"`
 }
 
 // updateRow is a service's last update or rollback.
@@ -145,6 +155,11 @@ func toService(s *shoalv1.Service) serviceRow {
 	}
 	if (spec.ServiceSpec{Mode: sp.GetMode()}).Job() {
 		r.Want, r.Done = int(s.ToComplete), int(s.Completed)
+	}
+	r.Schedule, r.Stopped = prose.Short(sp.GetSchedule()), s.GetStopped()
+	r.SchedulePaused = r.Schedule != "" && (sp.GetSchedulePaused() || sp.GetMode() == spec.ModeReplicatedJob && sp.GetReplicas() == 0)
+	for _, run := range s.GetRuns().GetLast() {
+		r.Runs = append(r.Runs, runRow{run.GetStartedMs(), run.GetResult(), prose.Short(run.GetMessage())})
 	}
 	if s.GetNextRunMs() != 0 && s.GetCompleted() == s.GetToComplete() {
 		r.NextRun = client.RunTime(s, s.GetNextRunMs())

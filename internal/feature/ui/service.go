@@ -35,15 +35,17 @@ func (s *Server) serviceByID(ctx context.Context, id string) (*shoalv1.Service, 
 
 // serviceDetail is what a service's page shows besides the live state.
 type serviceDetail struct {
-	VIPs     map[string][]string `json:"vips"` // by network ID
-	Image    string              `json:"image,omitempty"`
-	Args     string              `json:"args"`
-	Previous bool                `json:"previous"` // it can be rolled back
-	Spec     []setting           `json:"spec"`
+	VIPs        map[string][]string `json:"vips"` // by network ID
+	Image       string              `json:"image,omitempty"`
+	Args        string              `json:"args"`
+	Previous    bool                `json:"previous"` // it can be rolled back
+	Spec        []setting           `json:"spec"`
+	MayChange   bool                `json:"mayChange"`
+	MayReadLogs bool                `json:"mayReadLogs"`
 }
 
 // service answers with a serviceDetail.
-func (s *Server) service(w http.ResponseWriter, r *http.Request, _ *session) error {
+func (s *Server) service(w http.ResponseWriter, r *http.Request, ses *session) error {
 	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
 	defer cancel()
 	svc, err := s.serviceByID(ctx, r.PathValue("id"))
@@ -52,6 +54,8 @@ func (s *Server) service(w http.ResponseWriter, r *http.Request, _ *session) err
 	}
 	task := svc.GetSpec().GetTask()
 	d := serviceDetail{VIPs: map[string][]string{}, Previous: svc.PreviousSpec != nil, Spec: settings(svc)}
+	d.MayReadLogs = s.mayReadLogs(svc)
+	d.MayChange = d.MayReadLogs && s.describe(ses).Scope == Full
 	args := task.GetCommand()
 	if d.Image, _, _ = strings.Cut(familiar(task.GetContainer().GetImage()), "@"); d.Image == "" && len(args) > 0 {
 		args = args[1:] // the program stays

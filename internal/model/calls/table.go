@@ -63,6 +63,7 @@ var table = map[string]Call{
 	"Control/RestoreBackup":     {Managers, small, deploy, "backup restore", Audited},
 	"Control/CheckChanges":      {Managers, normal, deploy, "stack deploy", ClientRetries | NodeRetries},
 	"Control/NoteDeploy":        {Managers, normal, deploy, "stack deploy", Audited},
+	"Control/ListDeploys":       {Managers, normal, view, "stack history", ClientRetries | NodeRetries},
 	"Control/ShowFormerDeploy":  {Managers, normal, deploy, "stack rollback", ClientRetries | NodeRetries},
 	"Control/FindImage":         {Self, normal, deploy, "image spread", NodeRetries | Solo},
 
@@ -151,6 +152,7 @@ var table = map[string]Call{
 	"Node/ImagePull":     {Managers, unlimited, deploy, "image pull", Audited | Solo},
 	"Node/ImagePush":     {Managers, unlimited, deploy, "image push", Audited | Solo},
 	"Node/ImageRemove":   {Managers, unlimited, deploy, "image remove", Audited | Solo},
+	"Node/ImageParts":    {Managers, normal, deploy, "image load", ClientRetries | Solo},
 	"Node/ImageLoad":     {Managers, unlimited, deploy, "image load", Audited | Solo},
 	"Node/ImageTag":      {Managers, unlimited, deploy, "image tag", Audited | Solo},
 	"Node/ImageSave":     {Managers, unlimited, deploy, "image save", Audited | Solo},
@@ -164,6 +166,7 @@ var table = map[string]Call{
 	"Node/Copy":          {Managers, unlimited, deploy, "cp", Audited},
 	"Node/Forward":       {Managers, unlimited, deploy, "port-forward", Audited},
 	"Node/Attempt":       {Managers, normal, deploy, "trace", Audited},
+	"Node/ReadLogs":      {Managers, normal, deploy, "logs", 0},
 	"Node/Logs":          {Managers, normal, deploy, "logs", 0},
 	"Node/Kill":          {Managers, normal, deploy, "task kill", Audited},
 	"Node/Pause":         {Managers, normal, deploy, "task pause", Audited},

@@ -135,7 +135,7 @@ func (b *builder) name(s *spec.Service, comes bool, relist map[string]bool) {
 	if b.touch(b.ID, s.VIPsOn(b.ID)); !s.On(b.ID) {
 		return
 	}
-	name := s.Spec.Name
+	name := cmp.Or(s.Spec.Labels[spec.LabelOneOff], s.Spec.Name) // the managers have checked the label
 	ids := slices.DeleteFunc(b.ids[name], func(id string) bool { return id == s.ID })
 	if comes {
 		ids = append(ids, s.ID)

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/shoalnet/shoal/internal/base/durable"
+	"github.com/shoalnet/shoal/internal/runtime"
 	"github.com/shoalnet/shoal/internal/runtime/process/internal/logsend"
 	"github.com/shoalnet/shoal/spec"
 )
@@ -21,10 +23,11 @@ const maxPending = 64 << 10
 // again, which is tried with the next lines and each second, the count is told in their
 // place.
 type logWriter struct {
-	path string
-	tell func(error) // why lines are being lost, nil: they are kept again
-	most int64       // bytes of a file
-	keep int         // files
+	path   string
+	tell   func(error) // why lines are being lost, nil: they are kept again
+	most   int64       // bytes of a file
+	keep   int         // files
+	spares bool        // older files wait for the agent
 
 	none   bool            // no line is kept
 	sender *logsend.Sender // also gets each line
@@ -175,9 +178,7 @@ func (l *logWriter) rotate() {
 		l.f.Close()
 		l.f = nil
 	}
-	if l.keep == 1 {
-		_ = os.Remove(l.path)
-	}
+	l.retire(rotated(l.path, l.keep-1))
 	for i := l.keep - 1; i > 0; i-- {
 		_ = os.Rename(rotated(l.path, i-1), rotated(l.path, i))
 	}
@@ -188,3 +189,21 @@ func (l *logWriter) rotate() {
 
 // flush returns when the disk has all lines, or stalls.
 func (l *logWriter) flush() { l.spool.flush() }
+
+// maxSpares bounds the files that wait for the agent.
+const maxSpares = 5
+
+// retire takes the oldest file out of the row, if it is there.
+func (l *logWriter) retire(path string) {
+	st, err := os.Stat(path)
+	if err != nil {
+		return
+	}
+	dir := filepath.Dir(path)
+	waiting, _ := filepath.Glob(filepath.Join(dir, runtime.OutputSpare+"*")) // the pattern is right
+	if l.spares && len(waiting) < maxSpares && os.Rename(path, filepath.Join(dir, fmt.Sprint(runtime.OutputSpare, time.Now().UnixNano()))) == nil {
+		return
+	}
+	mark := filepath.Join(dir, runtime.OutputDropped)
+	_ = errors.Join(os.Remove(path), os.WriteFile(mark, nil, 0o600), os.Chtimes(mark, time.Time{}, st.ModTime())) // nobody to tell
+}

@@ -78,7 +78,7 @@ func Dispatch(args []string) (handled bool, exitCode int) {
 const (
 	taskFile = "task.json"
 	exitFile = "exit.json"
-	logFile  = "output.log"
+	logFile  = runtime.OutputFile
 	shimLog  = "shim.log"
 )
 
@@ -178,6 +178,7 @@ func shimMain(args []string) int {
 	if s.log, err = newLogWriter(filepath.Join(s.dir, logFile), s.task.Spec.Log, s.losing); err != nil {
 		return fail(err)
 	}
+	s.log.spares = s.task.Replica && s.task.Spec.Log.Size == 0 && s.task.Spec.Log.Files == 0
 	s.status = runtime.Status{ID: s.task.ID, Name: s.task.Name, State: runtime.Created, Sandbox: runtime.Sandbox{Netns: s.task.Netns, DNSPort: port}}
 	if err := s.startLogDriver(); err != nil {
 		return fail(err)

@@ -19,6 +19,7 @@ var portable = []string{
 	"./internal/kernel/machine", "./internal/kernel/reserved", "./internal/runtime/registryauth",
 	"./internal/diagnosis/advice", "./internal/diagnosis/cause/...", "./internal/diagnosis/findings", "./internal/diagnosis/prose",
 	feature + "docker", feature + "flows", feature + "requests", feature + "stack/...", feature + "ui", feature + "ui/problems",
+	feature + "images/archive", feature + "images/build",
 	feature + "images/imagecheck", feature + "mesh/waytext", feature + "routes/certpem", feature + "routes/htpasswd",
 	feature + "routes/traefik", feature + "upgrade/...", feature + "volumes/volumehome", feature + "jobs",
 	"./internal/control/...", "./internal/state", "./internal/leader/...", onLeader, "./internal/plane/backends", "./ipam", // for snapshots

@@ -18,7 +18,7 @@ var allowed = map[string]struct {
 	"internal/runtime/container/images.go":                {2, "errors of containerd"},
 	"internal/runtime/container/pull.go":                  {1, "errors of containerd and of registries"},
 	"internal/feature/volumes/restic/output.go":           {5, "the output of restic"},
-	"spec/template.go":                                    {2, "errors of text/template"},
+	"spec/template.go":                                    {3, "errors of text/template"},
 	"internal/feature/stack/internal/reader/bind.go":      {1, "errors of Docker's loader"},
 	"internal/feature/stack/internal/reader/merge.go":     {3, "errors of Docker's loader"},
 	"internal/feature/stack/internal/reader/places.go":    {6, "errors of Docker's loader and schema"},

@@ -149,6 +149,8 @@ const (
 	ControlCheckChangesProcedure = "/shoal.v1.Control/CheckChanges"
 	// ControlNoteDeployProcedure is the fully-qualified name of the Control's NoteDeploy RPC.
 	ControlNoteDeployProcedure = "/shoal.v1.Control/NoteDeploy"
+	// ControlListDeploysProcedure is the fully-qualified name of the Control's ListDeploys RPC.
+	ControlListDeploysProcedure = "/shoal.v1.Control/ListDeploys"
 	// ControlShowFormerDeployProcedure is the fully-qualified name of the Control's ShowFormerDeploy
 	// RPC.
 	ControlShowFormerDeployProcedure = "/shoal.v1.Control/ShowFormerDeploy"
@@ -276,6 +278,8 @@ const (
 	NodeImageInspectProcedure = "/shoal.v1.Node/ImageInspect"
 	// NodeImageLoadProcedure is the fully-qualified name of the Node's ImageLoad RPC.
 	NodeImageLoadProcedure = "/shoal.v1.Node/ImageLoad"
+	// NodeImagePartsProcedure is the fully-qualified name of the Node's ImageParts RPC.
+	NodeImagePartsProcedure = "/shoal.v1.Node/ImageParts"
 	// NodeImageTagProcedure is the fully-qualified name of the Node's ImageTag RPC.
 	NodeImageTagProcedure = "/shoal.v1.Node/ImageTag"
 	// NodeImageSaveProcedure is the fully-qualified name of the Node's ImageSave RPC.
@@ -316,6 +320,8 @@ const (
 	NodeForwardProcedure = "/shoal.v1.Node/Forward"
 	// NodeLogsProcedure is the fully-qualified name of the Node's Logs RPC.
 	NodeLogsProcedure = "/shoal.v1.Node/Logs"
+	// NodeReadLogsProcedure is the fully-qualified name of the Node's ReadLogs RPC.
+	NodeReadLogsProcedure = "/shoal.v1.Node/ReadLogs"
 	// NodeWaitProcedure is the fully-qualified name of the Node's Wait RPC.
 	NodeWaitProcedure = "/shoal.v1.Node/Wait"
 	// NodeKillProcedure is the fully-qualified name of the Node's Kill RPC.
@@ -678,6 +684,12 @@ func NewControlClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+ControlNoteDeployProcedure,
 			connect.WithSchema(controlMethods.ByName("NoteDeploy")),
+			connect.WithClientOptions(opts...),
+		),
+		listDeploys: connect.NewClient[v1.ListDeploysRequest, v1.ListDeploysResponse](
+			httpClient,
+			baseURL+ControlListDeploysProcedure,
+			connect.WithSchema(controlMethods.ByName("ListDeploys")),
 			connect.WithClientOptions(opts...),
 		),
 		showFormerDeploy: connect.NewClient[v1.ShowFormerDeployRequest, v1.ShowFormerDeployResponse](
@@ -1045,6 +1057,7 @@ type controlClient struct {
 	proxyChallenges   *connect.Client[v1.ProxyChallengesRequest, v1.ProxyChallengesResponse]
 	checkChanges      *connect.Client[v1.CheckChangesRequest, v1.CheckChangesResponse]
 	noteDeploy        *connect.Client[v1.NoteDeployRequest, v1.NoteDeployResponse]
+	listDeploys       *connect.Client[v1.ListDeploysRequest, v1.ListDeploysResponse]
 	showFormerDeploy  *connect.Client[v1.ShowFormerDeployRequest, v1.ShowFormerDeployResponse]
 	listNodes         *connect.Client[v1.ListNodesRequest, v1.ListNodesResponse]
 	updateNode        *connect.Client[v1.UpdateNodeRequest, v1.UpdateNodeResponse]
@@ -1337,6 +1350,11 @@ func (c *controlClient) CheckChanges(ctx context.Context, req *connect.Request[v
 // NoteDeploy calls shoal.v1.Control.NoteDeploy.
 func (c *controlClient) NoteDeploy(ctx context.Context, req *connect.Request[v1.NoteDeployRequest]) (*connect.Response[v1.NoteDeployResponse], error) {
 	return c.noteDeploy.CallUnary(ctx, req)
+}
+
+// ListDeploys calls shoal.v1.Control.ListDeploys.
+func (c *controlClient) ListDeploys(ctx context.Context, req *connect.Request[v1.ListDeploysRequest]) (*connect.Response[v1.ListDeploysResponse], error) {
+	return c.listDeploys.CallUnary(ctx, req)
 }
 
 // ShowFormerDeploy calls shoal.v1.Control.ShowFormerDeploy.
@@ -1670,8 +1688,10 @@ type ControlHandler interface {
 	ProxyChallenges(context.Context, *connect.Request[v1.ProxyChallengesRequest]) (*connect.Response[v1.ProxyChallengesResponse], error)
 	// CheckChanges tries changes on a copy of the cluster's state. It changes nothing.
 	CheckChanges(context.Context, *connect.Request[v1.CheckChangesRequest]) (*connect.Response[v1.CheckChangesResponse], error)
-	// NoteDeploy has the managers keep what a deploy or a rollback of a stack is about to change.
+	// NoteDeploy opens or closes the record of a deploy or a rollback of a stack.
 	NoteDeploy(context.Context, *connect.Request[v1.NoteDeployRequest]) (*connect.Response[v1.NoteDeployResponse], error)
+	// ListDeploys returns the history of a stack.
+	ListDeploys(context.Context, *connect.Request[v1.ListDeploysRequest]) (*connect.Response[v1.ListDeploysResponse], error)
 	// ShowFormerDeploy returns what a rollback of a stack restores. It fails with NotFound if there is nothing.
 	ShowFormerDeploy(context.Context, *connect.Request[v1.ShowFormerDeployRequest]) (*connect.Response[v1.ShowFormerDeployResponse], error)
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
@@ -2050,6 +2070,12 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 		ControlNoteDeployProcedure,
 		svc.NoteDeploy,
 		connect.WithSchema(controlMethods.ByName("NoteDeploy")),
+		connect.WithHandlerOptions(opts...),
+	)
+	controlListDeploysHandler := connect.NewUnaryHandler(
+		ControlListDeploysProcedure,
+		svc.ListDeploys,
+		connect.WithSchema(controlMethods.ByName("ListDeploys")),
 		connect.WithHandlerOptions(opts...),
 	)
 	controlShowFormerDeployHandler := connect.NewUnaryHandler(
@@ -2462,6 +2488,8 @@ func NewControlHandler(svc ControlHandler, opts ...connect.HandlerOption) (strin
 			controlCheckChangesHandler.ServeHTTP(w, r)
 		case ControlNoteDeployProcedure:
 			controlNoteDeployHandler.ServeHTTP(w, r)
+		case ControlListDeploysProcedure:
+			controlListDeploysHandler.ServeHTTP(w, r)
 		case ControlShowFormerDeployProcedure:
 			controlShowFormerDeployHandler.ServeHTTP(w, r)
 		case ControlListNodesProcedure:
@@ -2767,6 +2795,10 @@ func (UnimplementedControlHandler) NoteDeploy(context.Context, *connect.Request[
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.NoteDeploy is not implemented"))
 }
 
+func (UnimplementedControlHandler) ListDeploys(context.Context, *connect.Request[v1.ListDeploysRequest]) (*connect.Response[v1.ListDeploysResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ListDeploys is not implemented"))
+}
+
 func (UnimplementedControlHandler) ShowFormerDeploy(context.Context, *connect.Request[v1.ShowFormerDeployRequest]) (*connect.Response[v1.ShowFormerDeployResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Control.ShowFormerDeploy is not implemented"))
 }
@@ -3039,6 +3071,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(nodeMethods.ByName("ImageLoad")),
 			connect.WithClientOptions(opts...),
 		),
+		imageParts: connect.NewClient[v1.ImagePartsRequest, v1.ImagePartsResponse](
+			httpClient,
+			baseURL+NodeImagePartsProcedure,
+			connect.WithSchema(nodeMethods.ByName("ImageParts")),
+			connect.WithClientOptions(opts...),
+		),
 		imageTag: connect.NewClient[v1.ImageTagRequest, v1.ImageTagResponse](
 			httpClient,
 			baseURL+NodeImageTagProcedure,
@@ -3157,6 +3195,12 @@ func NewNodeClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			httpClient,
 			baseURL+NodeLogsProcedure,
 			connect.WithSchema(nodeMethods.ByName("Logs")),
+			connect.WithClientOptions(opts...),
+		),
+		readLogs: connect.NewClient[v1.ReadLogsRequest, v1.ReadLogsResponse](
+			httpClient,
+			baseURL+NodeReadLogsProcedure,
+			connect.WithSchema(nodeMethods.ByName("ReadLogs")),
 			connect.WithClientOptions(opts...),
 		),
 		wait: connect.NewClient[v1.WaitRequest, v1.WaitResponse](
@@ -3304,6 +3348,7 @@ type nodeClient struct {
 	imagePrune    *connect.Client[v1.ImagePruneRequest, v1.ImageRemoveResponse]
 	imageInspect  *connect.Client[v1.ImageInspectRequest, v1.ImageInspectResponse]
 	imageLoad     *connect.Client[v1.ImageLoadRequest, v1.ImageLoadResponse]
+	imageParts    *connect.Client[v1.ImagePartsRequest, v1.ImagePartsResponse]
 	imageTag      *connect.Client[v1.ImageTagRequest, v1.ImageTagResponse]
 	imageSave     *connect.Client[v1.ImageSaveRequest, v1.ImageSaveResponse]
 	imageFetch    *connect.Client[v1.ImageFetchRequest, v1.ImagePullResponse]
@@ -3324,6 +3369,7 @@ type nodeClient struct {
 	copy          *connect.Client[v1.CopyRequest, v1.CopyResponse]
 	forward       *connect.Client[v1.ForwardRequest, v1.ForwardResponse]
 	logs          *connect.Client[v1.LogsRequest, v1.LogsResponse]
+	readLogs      *connect.Client[v1.ReadLogsRequest, v1.ReadLogsResponse]
 	wait          *connect.Client[v1.WaitRequest, v1.WaitResponse]
 	kill          *connect.Client[v1.KillRequest, v1.KillResponse]
 	pause         *connect.Client[v1.PauseRequest, v1.PauseResponse]
@@ -3386,6 +3432,11 @@ func (c *nodeClient) ImageInspect(ctx context.Context, req *connect.Request[v1.I
 // ImageLoad calls shoal.v1.Node.ImageLoad.
 func (c *nodeClient) ImageLoad(ctx context.Context) *connect.ClientStreamForClient[v1.ImageLoadRequest, v1.ImageLoadResponse] {
 	return c.imageLoad.CallClientStream(ctx)
+}
+
+// ImageParts calls shoal.v1.Node.ImageParts.
+func (c *nodeClient) ImageParts(ctx context.Context, req *connect.Request[v1.ImagePartsRequest]) (*connect.Response[v1.ImagePartsResponse], error) {
+	return c.imageParts.CallUnary(ctx, req)
 }
 
 // ImageTag calls shoal.v1.Node.ImageTag.
@@ -3486,6 +3537,11 @@ func (c *nodeClient) Forward(ctx context.Context) *connect.BidiStreamForClient[v
 // Logs calls shoal.v1.Node.Logs.
 func (c *nodeClient) Logs(ctx context.Context, req *connect.Request[v1.LogsRequest]) (*connect.ServerStreamForClient[v1.LogsResponse], error) {
 	return c.logs.CallServerStream(ctx, req)
+}
+
+// ReadLogs calls shoal.v1.Node.ReadLogs.
+func (c *nodeClient) ReadLogs(ctx context.Context, req *connect.Request[v1.ReadLogsRequest]) (*connect.ServerStreamForClient[v1.ReadLogsResponse], error) {
+	return c.readLogs.CallServerStream(ctx, req)
 }
 
 // Wait calls shoal.v1.Node.Wait.
@@ -3610,6 +3666,8 @@ type NodeHandler interface {
 	ImagePrune(context.Context, *connect.Request[v1.ImagePruneRequest]) (*connect.Response[v1.ImageRemoveResponse], error)
 	ImageInspect(context.Context, *connect.Request[v1.ImageInspectRequest]) (*connect.Response[v1.ImageInspectResponse], error)
 	ImageLoad(context.Context, *connect.ClientStream[v1.ImageLoadRequest]) (*connect.Response[v1.ImageLoadResponse], error)
+	// ImageParts says which parts of images the node has. An OCI layout for ImageLoad can leave these out.
+	ImageParts(context.Context, *connect.Request[v1.ImagePartsRequest]) (*connect.Response[v1.ImagePartsResponse], error)
 	ImageTag(context.Context, *connect.Request[v1.ImageTagRequest]) (*connect.Response[v1.ImageTagResponse], error)
 	ImageSave(context.Context, *connect.Request[v1.ImageSaveRequest], *connect.ServerStream[v1.ImageSaveResponse]) error
 	// ImageFetch takes an image from other nodes.
@@ -3643,6 +3701,8 @@ type NodeHandler interface {
 	// Forward carries one TCP connection to a port of a task.
 	Forward(context.Context, *connect.BidiStream[v1.ForwardRequest, v1.ForwardResponse]) error
 	Logs(context.Context, *connect.Request[v1.LogsRequest], *connect.ServerStream[v1.LogsResponse]) error
+	// ReadLogs returns the output that the node has of some services, also of replicas that are gone, in order of time.
+	ReadLogs(context.Context, *connect.Request[v1.ReadLogsRequest], *connect.ServerStream[v1.ReadLogsResponse]) error
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
 	// Kill sends a signal to a task's program.
 	Kill(context.Context, *connect.Request[v1.KillRequest]) (*connect.Response[v1.KillResponse], error)
@@ -3743,6 +3803,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeImageLoadProcedure,
 		svc.ImageLoad,
 		connect.WithSchema(nodeMethods.ByName("ImageLoad")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeImagePartsHandler := connect.NewUnaryHandler(
+		NodeImagePartsProcedure,
+		svc.ImageParts,
+		connect.WithSchema(nodeMethods.ByName("ImageParts")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeImageTagHandler := connect.NewUnaryHandler(
@@ -3863,6 +3929,12 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 		NodeLogsProcedure,
 		svc.Logs,
 		connect.WithSchema(nodeMethods.ByName("Logs")),
+		connect.WithHandlerOptions(opts...),
+	)
+	nodeReadLogsHandler := connect.NewServerStreamHandler(
+		NodeReadLogsProcedure,
+		svc.ReadLogs,
+		connect.WithSchema(nodeMethods.ByName("ReadLogs")),
 		connect.WithHandlerOptions(opts...),
 	)
 	nodeWaitHandler := connect.NewUnaryHandler(
@@ -4015,6 +4087,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeImageInspectHandler.ServeHTTP(w, r)
 		case NodeImageLoadProcedure:
 			nodeImageLoadHandler.ServeHTTP(w, r)
+		case NodeImagePartsProcedure:
+			nodeImagePartsHandler.ServeHTTP(w, r)
 		case NodeImageTagProcedure:
 			nodeImageTagHandler.ServeHTTP(w, r)
 		case NodeImageSaveProcedure:
@@ -4055,6 +4129,8 @@ func NewNodeHandler(svc NodeHandler, opts ...connect.HandlerOption) (string, htt
 			nodeForwardHandler.ServeHTTP(w, r)
 		case NodeLogsProcedure:
 			nodeLogsHandler.ServeHTTP(w, r)
+		case NodeReadLogsProcedure:
+			nodeReadLogsHandler.ServeHTTP(w, r)
 		case NodeWaitProcedure:
 			nodeWaitHandler.ServeHTTP(w, r)
 		case NodeKillProcedure:
@@ -4140,6 +4216,10 @@ func (UnimplementedNodeHandler) ImageLoad(context.Context, *connect.ClientStream
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.ImageLoad is not implemented"))
 }
 
+func (UnimplementedNodeHandler) ImageParts(context.Context, *connect.Request[v1.ImagePartsRequest]) (*connect.Response[v1.ImagePartsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.ImageParts is not implemented"))
+}
+
 func (UnimplementedNodeHandler) ImageTag(context.Context, *connect.Request[v1.ImageTagRequest]) (*connect.Response[v1.ImageTagResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.ImageTag is not implemented"))
 }
@@ -4218,6 +4298,10 @@ func (UnimplementedNodeHandler) Forward(context.Context, *connect.BidiStream[v1.
 
 func (UnimplementedNodeHandler) Logs(context.Context, *connect.Request[v1.LogsRequest], *connect.ServerStream[v1.LogsResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.Logs is not implemented"))
+}
+
+func (UnimplementedNodeHandler) ReadLogs(context.Context, *connect.Request[v1.ReadLogsRequest], *connect.ServerStream[v1.ReadLogsResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("shoal.v1.Node.ReadLogs is not implemented"))
 }
 
 func (UnimplementedNodeHandler) Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error) {

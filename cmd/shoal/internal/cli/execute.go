@@ -18,6 +18,9 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	ctx = rpc.WithEffects(ctx)
 	root.SetArgs(args)
 	errOut := root.ErrOrStderr()
+	if cmd, _, err := root.Find(args); err == nil {
+		cmd.Flags().VisitAll(takeLines)
+	}
 	err := unknownCommand(root, args)
 	if err == nil {
 		err = root.ExecuteContext(ctx)

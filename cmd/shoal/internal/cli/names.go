@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/complete"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/spec"
 )
 
 // PointTo turns the error that no task has a name into advice, if a service has that name. In how, NAME and REPLICAS
@@ -23,8 +25,13 @@ func (c *Env) PointTo(ctx context.Context, ref string, err error, how string) er
 	name, replicas := svcs[0].GetSpec().GetName(), "none is there, see 'shoal svc ps "+svcs[0].GetSpec().GetName()+"'"
 	if ts, terr := c.Tasks(ctx, &shoalv1.ListTasksRequest{Service: svcs[0].Id}); terr == nil && len(ts) > 0 {
 		var slots []string
+		nodes, _ := c.NodeNames(ctx) // without them, an ID has to do
 		for _, t := range ts {
-			if s := fmt.Sprintf("%s.%d", name, t.Slot); !slices.Contains(slots, s) && len(slots) < 5 {
+			s := fmt.Sprintf("%s.%d", name, t.GetSlot())
+			if (spec.ServiceSpec{Mode: svcs[0].GetSpec().GetMode()}).Global() {
+				s = name + "." + cmp.Or(nodes[t.GetNode()], t.GetNode())
+			}
+			if !slices.Contains(slots, s) && len(slots) < 5 {
 				slots = append(slots, s)
 			}
 		}

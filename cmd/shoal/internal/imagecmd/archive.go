@@ -3,7 +3,6 @@ package imagecmd
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -12,13 +11,14 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/localfile"
 	"github.com/shoalnet/shoal/internal/api/rpc"
+	"github.com/shoalnet/shoal/internal/feature/images/archive"
 )
 
 func imageLoad(c *cli.Env) *cobra.Command {
 	var node, input, name string
 	var quiet, allNodes bool
 	cmd := &cobra.Command{Use: "load", Short: "Load images from a tar archive into a node, or all nodes", Args: cli.Exactly(0),
-		Long:    "Load reads a tar archive from a file or standard input, and prints the names of its images.\nThe archive is from 'docker save', or contains an OCI layout. It can be compressed with\ngzip, bzip2, zstd, or xz if the node has that program. With --all-nodes the other nodes\nthen copy the missing parts from this node.",
+		Long:    "Load reads a tar archive from a file or standard input, and prints the names of its images.\nThe archive is from 'docker save', or contains an OCI layout. It can be compressed with\ngzip, bzip2, zstd, or xz if the node has that program. Of an uncompressed archive, only the layers\nare sent that the cluster lacks. With --all-nodes the other nodes then copy the missing parts from this node.",
 		Example: "  shoal image load -i web.tar\n  docker save web:1.4 | shoal image load --node node2\n  docker save web:1.4 | shoal image load --all-nodes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var others *spread
@@ -45,34 +45,15 @@ func imageLoad(c *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			stream := c.Node().ImageLoad(rpc.OnNode(cmd.Context(), id))
-			buf := make([]byte, 256<<10)
-			msg := &shoalv1.ImageLoadRequest{Name: name}
-			for {
-				n, rerr := io.ReadFull(in, buf)
-				msg.Data = buf[:n]
-				if err := stream.Send(msg); err != nil && !errors.Is(err, io.EOF) {
-					return err
-				} else if err != nil {
-					break
-				}
-				msg = &shoalv1.ImageLoadRequest{}
-				if errors.Is(rerr, io.EOF) || errors.Is(rerr, io.ErrUnexpectedEOF) {
-					break
-				}
-				if rerr != nil {
-					return rerr
-				}
-			}
-			resp, err := stream.CloseAndReceive()
+			images, err := archive.Loader{Client: c.API(), Node: id}.Load(cmd.Context(), in, name)
 			if err != nil {
-				return c.API().Explain(err)
+				return err
 			}
-			for _, i := range resp.Msg.Images {
+			for _, i := range images {
 				fmt.Fprintln(c.Out, "Loaded image: "+i)
 			}
 			if others != nil {
-				return spreadImages(cmd.Context(), c, others, resp.Msg.Images, quiet)
+				return spreadImages(cmd.Context(), c, others, images, quiet)
 			}
 			return nil
 		}}

@@ -2,10 +2,12 @@
 package logscmd
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net/url"
 	"slices"
@@ -21,6 +23,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/moment"
 	"github.com/shoalnet/shoal/internal/api/client"
+	"github.com/shoalnet/shoal/internal/model/logsearch"
 )
 
 // New returns the command 'logs'.
@@ -51,7 +54,9 @@ replica. With -f it continues until the task ends, even if the node's agent rest
 						return c.PointTo(ctx, args[0], err, "use 'shoal svc logs NAME'")
 					}
 				}
-				err = c.API().TaskLogs(ctx, t, o, logSink(c, lf))
+				sink, flush := logSink(c, lf)
+				err = c.API().TaskLogs(ctx, t, o, sink)
+				flush()
 				if again && errors.Is(err, client.ErrOutputGone) && args[0] != t.Id && args[0] != t.Name {
 					continue // SERVICE.SLOT is another by now
 				}
@@ -105,8 +110,8 @@ type logFlags struct {
 	noTaskIDs, noResolve, noTrunc bool
 	tail                          tail
 	since, until                  string
-	labels                        map[string]string // of the service
-	names                         map[string]string // of nodes
+	labels                        map[string]map[string]string // by the service's ID
+	names                         map[string]string            // of nodes
 }
 
 func (lf *logFlags) add(f *pflag.FlagSet) {
@@ -120,6 +125,7 @@ func (lf *logFlags) add(f *pflag.FlagSet) {
 
 func (lf *logFlags) options(cmd *cobra.Command) (o client.LogOptions, err error) {
 	now := time.Now()
+	o.Details = lf.details
 	if o.Since, err = moment.Parse(lf.since, now); err != nil {
 		return o, cli.UsageError(cmd, fmt.Errorf("--since: %w", err))
 	}
@@ -143,7 +149,7 @@ func (lf *logFlags) line(t *shoalv1.Task, m *shoalv1.LogsResponse) []byte {
 		b = fmt.Appendf(b, "%s@%s | ", lf.taskName(t), cmp.Or(lf.node(t.Node), t.Node))
 	}
 	if lf.details {
-		b = append(append(b, details(lf.labels, t.GetSpec().GetLabels())...), ' ')
+		b = append(append(b, details(lf.labels[t.GetService()], t.GetSpec().GetLabels())...), ' ')
 	}
 	return append(append(b, m.Line...), '\n')
 }
@@ -191,52 +197,66 @@ func details(maps ...map[string]string) string {
 
 // OfService returns the command 'svc logs'.
 func OfService(c *cli.Env) *cobra.Command {
-	lf := &logFlags{}
-	var raw bool
-	cmd := &cobra.Command{Use: "logs [flags] SERVICE|TASK", Short: "Fetch the logs of a service or task", Args: cli.Exactly(1),
-		Long: `Logs shows the output of a service's tasks in order of time, or of one task. With -f it
-includes tasks that start later, and continues until the service is removed.`,
+	return ofServices(c, func(args []string) []string { return args }, &cobra.Command{
+		Use: "logs [flags] SERVICE|TASK [SERVICE...]", Short: "Fetch the logs of services or of a task", Args: cli.AtLeast(1),
+		Long: `Logs shows the output of services in order of time, also that of replaced replicas, or the output of
+one task. It says on standard error if a part is missing. With -f it includes tasks that start later,
+and continues until the services are removed. ` + cli.SelectionHelp,
 		Example: `  shoal svc logs -f web
   shoal svc logs -f --tail 0 --raw web
-  shoal svc logs -t --since 10m --no-task-ids web`,
+  shoal svc logs -t --since 24h --grep 'order 4711' web worker`,
 		ValidArgsFunction: c.Complete(c.ServiceNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o, err := lf.options(cmd)
-			if err != nil {
-				return err
+	})
+}
+
+// OfStack returns the command 'stack logs'.
+func OfStack(c *cli.Env, stacks cobra.CompletionFunc) *cobra.Command {
+	return ofServices(c, func(args []string) []string { return []string{args[0] + "/" + strings.Join(args[1:], ",")} }, &cobra.Command{
+		Use: "logs [flags] STACK [SERVICE...]", Short: "Fetch the logs of a stack's services", Args: cli.AtLeast(1),
+		Example: "  shoal stack logs -f shop\n  shoal stack logs --since 24h --grep '(?i)error' shop web worker", ValidArgsFunction: stacks,
+	})
+}
+
+// ofServices completes a command whose arguments stand for a selection.
+func ofServices(c *cli.Env, selection func(args []string) []string, cmd *cobra.Command) *cobra.Command {
+	lf := &logFlags{}
+	var raw bool
+	var pattern string
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		o, err := lf.options(cmd)
+		if err != nil {
+			return err
+		}
+		compiled, err := logsearch.Compile(pattern)
+		if err != nil {
+			return cli.UsageError(cmd, fmt.Errorf("--grep: %w", err))
+		}
+		ctx := cmd.Context()
+		o.Pattern, lf.prefix = pattern, !raw
+		services, t, err := servicesOrTask(ctx, c, selection(args))
+		if err != nil {
+			return err
+		}
+		lf.labels = map[string]map[string]string{}
+		for _, s := range services {
+			lf.labels[s.GetId()] = labelsOf(s)
+		}
+		sink, flush := logSink(c, lf)
+		defer flush()
+		if t == nil {
+			return cli.UntilStopped(ctx, c.API().Logs(ctx, services, o, sink))
+		}
+		show := sink.Line
+		sink.Line = func(t *shoalv1.Task, m *shoalv1.LogsResponse) {
+			if compiled.Match(m.GetLine()) {
+				show(t, m)
 			}
-			ctx := cmd.Context()
-			lf.prefix = !raw
-			svc, t, err := c.API().ServiceOrTask(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			if t != nil {
-				return cli.UntilStopped(ctx, c.API().TaskLogs(ctx, t, o, logSink(c, lf)))
-			}
-			lf.labels = svc.GetSpec().GetLabels()
-			sink := logSink(c, lf)
-			if lf.follow {
-				return cli.UntilStopped(ctx, c.API().ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), o, sink))
-			}
-			type entry struct {
-				t *shoalv1.Task
-				m *shoalv1.LogsResponse
-			}
-			var all []entry
-			show := sink.Line
-			sink.Line = func(t *shoalv1.Task, m *shoalv1.LogsResponse) {
-				all = append(all, entry{t, &shoalv1.LogsResponse{AtNs: m.AtNs, Stderr: m.Stderr, Line: slices.Clone(m.Line)}})
-			}
-			err = c.API().ServiceLogs(ctx, svc.Id, svc.GetSpec().GetName(), o, sink)
-			slices.SortStableFunc(all, func(a, b entry) int { return cmp.Compare(a.m.AtNs, b.m.AtNs) })
-			for _, e := range all {
-				show(e.t, e.m)
-			}
-			return cli.UntilStopped(ctx, err)
-		}}
+		}
+		return cli.UntilStopped(ctx, c.API().TaskLogs(ctx, t, o, sink))
+	}
 	f := cmd.Flags()
 	lf.add(f)
+	f.StringVar(&pattern, "grep", "", "show only lines that match a regular expression; the nodes search")
 	f.BoolVar(&raw, "raw", false, "don't show task names")
 	f.BoolVar(&lf.noTaskIDs, "no-task-ids", false, "don't include task IDs in the names")
 	f.BoolVar(&lf.noResolve, "no-resolve", false, "don't map IDs to names in output")
@@ -244,9 +264,38 @@ includes tasks that start later, and continues until the service is removed.`,
 	return cmd
 }
 
+// labelsOf returns the labels of a service and of its tasks. The managers may no longer list a task whose output is kept.
+func labelsOf(s *shoalv1.Service) map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, s.GetSpec().GetLabels())
+	maps.Copy(out, s.GetSpec().GetTask().GetLabels())
+	return out
+}
+
+// servicesOrTask returns the services of a selection. A single name may also be a task's.
+func servicesOrTask(ctx context.Context, c *cli.Env, words []string) ([]*shoalv1.Service, *shoalv1.Task, error) {
+	if len(words) == 1 && !strings.Contains(words[0], "/") {
+		s, t, err := c.API().ServiceOrTask(ctx, words[0])
+		if s == nil {
+			return nil, t, err
+		}
+		return []*shoalv1.Service{s}, nil, nil
+	}
+	names, err := c.Selected(ctx, words)
+	if err != nil {
+		return nil, nil, err
+	}
+	slices.Sort(names)
+	services, err := c.Services(ctx, slices.Compact(names)...)
+	return services, nil, err
+}
+
 // logSink prints output, standard error as such. That it can't be written ends the
 // process, as nobody reads it.
-func logSink(c *cli.Env, lf *logFlags) client.LogSink {
+// Without --follow, standard output is written in blocks until flush.
+func logSink(c *cli.Env, lf *logFlags) (_ client.LogSink, flush func()) {
+	out := bufio.NewWriterSize(cli.Raw(c.Out), 64<<10)
+	flush = func() { _ = out.Flush() }
 	return client.LogSink{
 		Line: func(t *shoalv1.Task, m *shoalv1.LogsResponse) {
 			if lf.prefix && lf.names[t.Node] == "" && !lf.noResolve {
@@ -256,17 +305,22 @@ func logSink(c *cli.Env, lf *logFlags) client.LogSink {
 				}
 				cancel()
 			}
-			w := c.Out
-			if m.Stderr {
-				w = c.Err
+			if m.GetStderr() {
+				flush()
+				_, _ = cli.Raw(c.Err).Write(lf.line(t, m))
+				return
 			}
-			_, _ = cli.Raw(w).Write(lf.line(t, m))
+			_, _ = out.Write(lf.line(t, m))
+			if lf.follow {
+				flush()
+			}
 		},
 		Note: func(t *shoalv1.Task, text string) {
 			if t != nil {
 				text = "task " + t.Name + ": " + text
 			}
+			flush()
 			fmt.Fprintln(c.Err, "shoal:", text)
 		},
-	}
+	}, flush
 }

@@ -34,7 +34,7 @@ func TestLogLine(t *testing.T) {
 		"web.1@node1 | hello\n":                              {prefix: true, noTaskIDs: true},
 		"serviceid123.1.abcdefabcdef@nodeid123456 | hello\n": {prefix: true, noResolve: true},
 		"serviceid123.1@nodeid123456 | hello\n":              {prefix: true, noResolve: true, noTaskIDs: true},
-		"2026-01-02T03:04:05.000000600Z web.1@node1 | a=b+c,tier=x,z=1 hello\n": {prefix: true, timestamps: true, noTaskIDs: true, details: true, labels: map[string]string{"tier": "x", "z": "0"}},
+		"2026-01-02T03:04:05.000000600Z web.1@node1 | a=b+c,tier=x,z=1 hello\n": {prefix: true, timestamps: true, noTaskIDs: true, details: true, labels: map[string]map[string]string{"serviceid123": {"tier": "x", "z": "0"}}},
 	} {
 		lf.names = names
 		if got := string(lf.line(task, m)); got != want {

@@ -94,7 +94,7 @@ running, and the command names it and fails.`,
 	f.StringVar(&role, "role", "", "role of the node: manager or worker")
 	f.StringVar(&availability, "availability", "", "availability of the node: active, pause (no new tasks) or drain (move all tasks away)")
 	f.DurationVar(&replaceAfter, "replace-after", 0, "how long the node may be down before its replicas start on other nodes, like 5m (0: at once)")
-	f.StringSliceVar(&add, "label-add", nil, "add or update a label, KEY=VALUE (repeatable)")
+	f.StringArrayVar(&add, "label-add", nil, "add or update a label, KEY=VALUE (repeatable)")
 	f.StringSliceVar(&rm, "label-rm", nil, "remove a label by its key (repeatable)")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{spec.RoleManager, spec.RoleWorker}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("availability", cobra.FixedCompletions([]string{spec.AvailabilityActive, spec.AvailabilityPause, spec.AvailabilityDrain}, cobra.ShellCompDirectiveNoFileComp))

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/converge"
@@ -64,7 +65,7 @@ two tasks less, unless it has a named volume or writes to a bind mount.`,
 			}
 			return converge.Replicas(ctx, c, begun, detach, quiet)
 		}}
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "rebalance all replicated services, and skip those that can't be rebalanced now")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "rebalance all replicated services, except those that can't be now, or whose only replica would have to stop first")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the service to converge")
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "suppress progress output")
 	return cmd
@@ -83,13 +84,20 @@ func movable(ctx context.Context, c *cli.Env) (names []string, _ error) {
 	slices.SortStableFunc(services, func(a, b *shoalv1.Service) int {
 		return cmp.Compare(b.GetSpec().GetReplicas(), a.GetSpec().GetReplicas())
 	})
+	found := false
 	for _, s := range services {
 		sp := s.GetSpec()
-		if cmp.Or(sp.GetMode(), spec.ModeReplicated) == spec.ModeReplicated && sp.GetReplicas() > 0 && len(sp.GetAttach())+len(sp.GetBackends()) == 0 {
-			names = append(names, sp.GetName())
+		if cmp.Or(sp.GetMode(), spec.ModeReplicated) != spec.ModeReplicated || sp.GetReplicas() == 0 || len(sp.GetAttach())+len(sp.GetBackends()) > 0 {
+			continue
 		}
+		found = true
+		if v, err := api.ToService(s); err == nil && sp.GetReplicas() == 1 && v.Policy(false).Order == spec.StopFirst {
+			fmt.Fprintf(c.Err, "note: no replica of %s moves: its only one would have to stop first, so it moves only if you name it\n", sp.GetName())
+			continue
+		}
+		names = append(names, sp.GetName())
 	}
-	if len(names) == 0 {
+	if !found {
 		fmt.Fprintln(c.Err, "note: nothing moves, because no replicated service has replicas")
 	}
 	return names, nil

@@ -15,8 +15,9 @@ import (
 
 // New returns the command 'svc'.
 func New(c *cli.Env) *cobra.Command {
-	return cli.Group("svc", "Manage services", []string{"service"}, svcCreate(c), svcUpdate(c), svcLs(c), svcPs(c), svcInspect(c), svcScale(c),
-		svcPromote(c), svcRollback(c), svcRebalance(c), svcRun(c), logscmd.OfService(c), svcRm(c))
+	return cli.Group("svc", "Manage services", []string{"service"}, svcCreate(c), svcUpdate(c), svcLs(c), c.Selecting(svcPs(c)),
+		c.Selecting(svcInspect(c)), c.Selecting(svcScale(c)), svcStop(c), svcStart(c), svcHalt(c), svcResume(c), svcPromote(c), svcRollback(c),
+		c.Selecting(svcRebalance(c)), svcRun(c), logscmd.OfService(c), c.Selecting(svcRm(c)))
 }
 
 func svcScale(c *cli.Env) *cobra.Command {

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/logins"
 	"github.com/shoalnet/shoal/internal/api/client"
 	"github.com/shoalnet/shoal/internal/diagnosis/advice"
+	"github.com/shoalnet/shoal/internal/feature/images/build"
 	"github.com/shoalnet/shoal/internal/feature/stack"
 )
 
@@ -38,6 +39,9 @@ func loadStack(c *cli.Env, cmd *cobra.Command, o stack.Options) (*stack.File, er
 	}
 	logrus.SetOutput(io.Discard) // the library's own warnings: ours have file and line
 	o.Stdin, o.Env = c.In, shellVariables()
+	if profiles, _ := cmd.Flags().GetStringSlice("profile"); len(profiles) > 0 { // not each command has the flag
+		o.Env["COMPOSE_PROFILES"] = strings.Join(profiles, ",")
+	}
 	f, err := stack.Load(cmd.Context(), o)
 	if errors.Is(err, stack.ErrNoProject) {
 		return nil, cli.UsageError(cmd, err)
@@ -54,19 +58,25 @@ func loadStack(c *cli.Env, cmd *cobra.Command, o stack.Options) (*stack.File, er
 	return f, nil
 }
 
+const profileHelp = "also read the services of this profile (repeatable; default: $COMPOSE_PROFILES)"
+
 const composeHelp = "read the files as Docker Compose does; without -c, read the Compose project in this directory"
 
 func stackDeploy(c *cli.Env) *cobra.Command {
 	var files []string
 	var s stack.Settings
-	var auth, dry, detach, quiet, compose bool
+	var auth, dry, detach, quiet, compose, builds bool
 	var timeout time.Duration
-	cmd := &cobra.Command{Use: "deploy [flags] STACK", Aliases: []string{"up"}, Short: "Deploy a new stack or update an existing stack", Args: cli.Exactly(1),
+	cmd := &cobra.Command{Use: "deploy [flags] STACK [SERVICE...]", Aliases: []string{"up"}, Short: "Deploy a new stack or update an existing stack", Args: cobra.ArbitraryArgs,
 		Long: `Deploy creates the networks, secrets, configs and services in stack files (Compose files). If
 the stack exists, deploy updates its services. Unchanged services keep their tasks. The managers
 check all changes before the first is made. Services change in the order of depends_on. The exit
-status is 0 only if all services run as the files say.`,
-		Example:           "  shoal stack deploy -c shop.yml shop\n  shoal stack deploy -c shop.yml -c production.yml --dry-run shop\n  shoal stack deploy --compose shop",
+status is 0 only if all services run as the files say.
+
+With --build, deploy first builds the services that have the key build, and sends the layers that
+the cluster lacks. With names of services, it leaves the others as they are. With --compose, STACK
+defaults to the project's name.`,
+		Example:           "  shoal stack deploy -c shop.yml shop\n  shoal stack deploy -c shop.yml -c production.yml --dry-run shop\n  shoal stack deploy --compose --build shop\n  shoal stack deploy -c shop.yml shop web",
 		ValidArgsFunction: completeStacks(c),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, s.Resolve) {
@@ -80,13 +90,21 @@ status is 0 only if all services run as the files say.`,
 			} else { // a mistake in the files is named even without an answer, and the plan asks again
 				compose, _ = stack.IsCompose(cmd.Context(), c.API(), args[0])
 			}
-			f, err := loadStack(c, cmd, stack.Options{Files: files, Compose: compose, Name: args[0]})
+			f, err := loadStack(c, cmd, stack.Options{Files: files, Compose: compose, Name: args[0], Build: builds})
 			if err != nil {
 				return err
 			}
 			o, err := f.Objects(args[0])
 			if err != nil {
 				return err
+			}
+			if err := o.Only(args[1:]); err != nil {
+				return err
+			}
+			if builds {
+				if err := o.Build(cmd.Context(), newShipper(c, dry, quiet)); err != nil {
+					return err
+				}
 			}
 			if auth {
 				s.Auth = logins.ForImage
@@ -102,7 +120,8 @@ status is 0 only if all services run as the files say.`,
 				return showPlan(c, plan.Changes)
 			}
 			err = deploy(cmd.Context(), c, plan, stack.DeployOptions{Detach: detach, Timeout: timeout}, quiet)
-			if errors.As(err, new(cli.PendingError)) && mixesVersions(plan.Changes) {
+			_, superseded := errors.AsType[*stack.SupersededError](err)
+			if errors.As(err, new(cli.PendingError)) && mixesVersions(plan.Changes) && !superseded {
 				fmt.Fprintf(c.Err, "note: the stack may now mix old and new versions: to undo the whole deploy, run %s\n",
 					advice.RollStackBack.For(args[0]))
 			}
@@ -110,11 +129,26 @@ status is 0 only if all services run as the files say.`,
 		}}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			name, err := projectName(cmd, files, compose)
+			if err != nil {
+				return err
+			}
+			args = []string{name}
+		}
+		if name, some, selects := strings.Cut(args[0], "/"); selects {
+			args = slices.Concat([]string{name}, strings.FieldsFunc(some, func(r rune) bool { return r == ',' }), args[1:])
+		}
+		if s.Prune && len(args) > 1 {
+			return cli.UsageError(cmd, errors.New("--prune is for a whole stack: name no service"))
+		}
 		return withStackWords(c, args[0], func() error { return run(cmd, args) })
 	}
 	f := cmd.Flags()
 	f.BoolVar(&compose, "compose", false, composeHelp+" (default: as in the last deploy of the stack)")
 	f.StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable; later files override earlier ones)")
+	f.BoolVar(&builds, "build", false, "build images with docker, podman or buildctl, and send them to the cluster")
+	f.StringSlice("profile", nil, profileHelp)
 	f.BoolVar(&s.Prune, "prune", false, "remove services that are no longer in the stack files")
 	f.BoolVar(&auth, "with-registry-auth", false, "send registry authentication details to the nodes")
 	f.StringVar(&s.Resolve, "resolve-image", stack.ResolveAlways, "when to ask registries for the digests of images: always, changed or never")
@@ -125,6 +159,28 @@ status is 0 only if all services run as the files say.`,
 	c.OutputFlag(cmd, "json")
 	_ = cmd.RegisterFlagCompletionFunc("resolve-image", cobra.FixedCompletions([]string{stack.ResolveAlways, stack.ResolveChanged, stack.ResolveNever}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
+}
+
+// projectName returns the name of the Compose project, for a deploy that names no stack.
+func projectName(cmd *cobra.Command, files []string, compose bool) (string, error) {
+	if !compose || slices.Contains(files, "-") {
+		return "", cli.UsageError(cmd, errors.New("name the stack, as in 'shoal stack deploy -c shop.yml shop'"))
+	}
+	logrus.SetOutput(io.Discard)
+	f, err := stack.Load(cmd.Context(), stack.Options{Files: files, Compose: true, Env: shellVariables()})
+	if err != nil {
+		return "", err
+	}
+	return f.Project.Environment["COMPOSE_PROJECT_NAME"], nil
+}
+
+// newShipper returns what builds images, and shows its progress on standard error.
+func newShipper(c *cli.Env, dry, quiet bool) *build.Shipper {
+	s := &build.Shipper{Client: c.API(), DryRun: dry, Say: func(string) {}, Warn: func(text string) { fmt.Fprintln(c.Err, "warning:", text) }}
+	if !quiet {
+		s.Output, s.Say = cli.Raw(c.Err), func(line string) { fmt.Fprintln(c.Err, line) }
+	}
+	return s
 }
 
 // mixesVersions reports whether a deploy that fails half-way can leave some services updated, and others not.
@@ -188,6 +244,9 @@ func deploy(ctx context.Context, c *cli.Env, plan *stack.Plan, o stack.DeployOpt
 		c.Warn(now.Faults)
 	}
 	changed, err := plan.Deploy(ctx, o)
+	if err != nil {
+		converge.NoteLastOutput(ctx, c, changed...)
+	}
 	switch {
 	case err != nil && len(changed) > 0, stack.IsPartial(err):
 		return cli.PendingError{Err: err}
@@ -222,6 +281,7 @@ func stackConfig(c *cli.Env) *cobra.Command {
 		}}
 	cmd.Flags().StringSliceVarP(&files, "compose-file", "c", nil, "path to a stack file, or - for standard input (repeatable)")
 	cmd.Flags().BoolVar(&compose, "compose", false, composeHelp)
+	cmd.Flags().StringSlice("profile", nil, profileHelp)
 	cmd.Flags().BoolVar(&raw, "skip-interpolation", false, "don't substitute variables")
 	return cmd
 }

@@ -12,6 +12,7 @@ import (
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalnet/shoal/cmd/shoal/internal/logscmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/output"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/servicecmd"
 	"github.com/shoalnet/shoal/cmd/shoal/internal/taskcmd"
@@ -25,19 +26,29 @@ func Commands(c *cli.Env) []*cobra.Command {
 }
 
 func stackCmd(c *cli.Env) *cobra.Command {
-	return cli.Group("stack", "Deploy and manage stacks", nil, stackDeploy(c), stackRollback(c), stackLs(c), stackPs(c), stackServices(c), stackRm(c), stackConfig(c))
+	return cli.Group("stack", "Deploy and manage stacks", nil, stackDeploy(c), stackHistory(c), stackRollback(c), stackLs(c), stackPs(c), stackServices(c),
+		logscmd.OfStack(c, completeStacks(c)), stackRm(c), stackConfig(c))
 }
 
 func stackRm(c *cli.Env) *cobra.Command {
-	var detach bool
+	var detach, volumes bool
 	cmd := &cobra.Command{Use: "rm [flags] STACK [STACK...]", Aliases: []string{"remove", "down"}, Short: "Remove stacks", Args: cli.AtLeast(1),
-		Example:           "  shoal stack rm shop",
+		Example:           "  shoal stack rm shop\n  shoal stack rm --volumes shop-pr-7",
 		ValidArgsFunction: completeStacks(c),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if volumes && detach {
+				return cli.UsageError(cmd, errors.New("--volumes has to wait until the tasks have ended: leave out --detach"))
+			}
 			var errs []error
 			for _, name := range args {
 				tasks, _ := tasksOfStack(cmd.Context(), c, name) // only for the warning
-				err := stack.Delete(cmd.Context(), c.API(), name, !detach, func(line string) { fmt.Fprintln(c.Out, line) })
+				say := func(line string) { fmt.Fprintln(c.Out, line) }
+				var err error
+				if volumes {
+					err = stack.DeleteWithVolumes(cmd.Context(), c.API(), name, say)
+				} else {
+					err = stack.Delete(cmd.Context(), c.API(), name, !detach, say)
+				}
 				if errors.Is(err, stack.ErrNothing) { // as in Docker, that is no failure
 					fmt.Fprintln(c.Err, output.Capital(err.Error()))
 					continue
@@ -53,6 +64,7 @@ func stackRm(c *cli.Env) *cobra.Command {
 			return errors.Join(errs...)
 		}}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "exit immediately instead of waiting for the tasks to end")
+	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also remove the volumes that the stack has created, with their data, on all nodes")
 	return cmd
 }
 
@@ -120,14 +132,20 @@ func ofStack(ctx context.Context, c *cli.Env, name string) ([]*shoalv1.Service, 
 	return slices.DeleteFunc(all, func(s *shoalv1.Service) bool { return stackOf(s) != name }), err
 }
 
+// servicesOfStack is ofStack for a stack that has to exist.
+func servicesOfStack(ctx context.Context, c *cli.Env, name string) ([]*shoalv1.Service, error) {
+	services, err := ofStack(ctx, c, name)
+	if err == nil && len(services) == 0 {
+		err = fmt.Errorf("%w: %s", stack.ErrNothing, name)
+	}
+	return services, err
+}
+
 // tasksOfStack returns the tasks of a stack's services, also those that have ended.
 func tasksOfStack(ctx context.Context, c *cli.Env, name string) ([]*shoalv1.Task, error) {
-	services, err := ofStack(ctx, c, name)
+	services, err := servicesOfStack(ctx, c, name)
 	if err != nil {
 		return nil, err
-	}
-	if len(services) == 0 {
-		return nil, fmt.Errorf("%w: %s", stack.ErrNothing, name)
 	}
 	all, err := c.Tasks(ctx, &shoalv1.ListTasksRequest{All: true})
 	return slices.DeleteFunc(all, func(t *shoalv1.Task) bool {

@@ -68,10 +68,14 @@ func NewListing(c *cli.Env) *Listing {
 				return cmp.Or(strings.Join(addrs, ","), "-")
 			}},
 			{Head: "NOTE", Text: func(t task) string {
-				if l.Whole {
-					return note(t)
+				text := note(t)
+				if why := t.GetEndedFor(); why != "" {
+					text = strings.TrimSuffix(why+"; "+text, "; ")
 				}
-				return strings.Join(strings.Fields(note(t)), " ")
+				if l.Whole {
+					return text
+				}
+				return strings.Join(strings.Fields(text), " ")
 			}},
 			{Head: "PORTS", Wide: true, Text: func(t task) string { return cmp.Or(view.Ports(t.Ports), "-") }},
 			{Head: "KIND", Wide: true, Text: func(t task) string { return view.Kind(t.GetSpec()) }},
@@ -112,7 +116,12 @@ func NewListing(c *cli.Env) *Listing {
 				}
 				return s
 			},
-			"Error": note,
+			"Error": func(t task) string {
+				if text := note(t); text != spec.Idle { // a worker needs no port
+					return text
+				}
+				return ""
+			},
 			"Networks": func(t task) string {
 				return strings.Join(convert.Each(t.Attachments, func(a *shoalv1.Attachment) string { return l.nets.Of(a.Network) }), ",")
 			},

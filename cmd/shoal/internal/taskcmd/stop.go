@@ -74,14 +74,14 @@ func endTasks(ctx context.Context, c *cli.Env, refs []string, end ending) error 
 	return c.ForEach(refs, func(ref string) error {
 		t, err := c.Task(ctx, ref)
 		if err != nil {
-			how := "use 'shoal svc scale NAME=0', or 'shoal svc rm NAME'"
+			how := "use 'shoal svc stop NAME', or 'shoal svc rm NAME'"
 			if remove {
 				how = "use 'shoal svc rm NAME'"
 			}
 			return c.PointTo(ctx, ref, err, how)
 		}
 		if t.Service != "" {
-			return fmt.Errorf("task %s is a replica of a service, which would replace it: use 'shoal svc scale' or 'shoal svc rm', "+
+			return fmt.Errorf("task %s is a replica of a service, which would replace it: use 'shoal svc stop' or 'shoal svc rm', "+
 				"or 'shoal kill' to end only this one", t.Name)
 		}
 		if remove && !end.volumes {

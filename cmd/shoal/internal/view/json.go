@@ -110,6 +110,7 @@ type TaskJSON struct {
 	Faults      []NodeFault      `json:"faults,omitempty"`
 	VolumeNote  string           `json:"volume_note,omitempty"`
 	Held        string           `json:"held,omitempty"`
+	EndedFor    string           `json:"ended_for,omitempty"`
 	Finding     *findingJSON     `json:"finding,omitempty"`
 	Canary      bool             `json:"canary,omitempty"`
 }
@@ -129,7 +130,7 @@ func ToTaskJSON(t *shoalv1.Task, nodes, nets client.Names) (TaskJSON, error) {
 	v, err := api.ToTask(t)
 	v.Spec.RegistryAuth = "" // it is to be seen nowhere
 	out := TaskJSON{Task: v, Status: taskStatusJSON{v.Status, Instant(v.Status.At)}, Created: Instant(v.Created), NotBefore: Instant(v.NotBefore),
-		NodeName: nodes[v.Node], Faults: NodeFaults(t.Faults), VolumeNote: t.VolumeNote, Held: t.GetHeld(), Finding: toFindingJSON(findings.Of(t)),
+		NodeName: nodes[v.Node], Faults: NodeFaults(t.Faults), VolumeNote: t.VolumeNote, Held: t.GetHeld(), EndedFor: t.GetEndedFor(), Finding: toFindingJSON(findings.Of(t)),
 		Canary: t.Canary}
 	for _, a := range v.Attachments {
 		out.Attachments = append(out.Attachments, attachmentJSON{a, nets.Of(a.Network)})
@@ -147,6 +148,9 @@ type NodeJSON struct {
 	Unreached []string `json:"unreached,omitempty"`
 	// Ways lead through the mesh to the nodes that this one exchanges packets with.
 	Ways []wayJSON `json:"ways,omitempty"`
+	// Its tasks have reserved so much.
+	ReservedNanoCPUs int64 `json:"reserved_nano_cpus,omitempty"`
+	ReservedMemory   int64 `json:"reserved_memory,omitempty"`
 }
 
 type wayJSON struct {
@@ -166,7 +170,7 @@ func ToNodeJSON(n *shoalv1.NodeInfo) (NodeJSON, error) {
 	for _, w := range n.GetWays() {
 		ways = append(ways, wayJSON{w.GetNode(), w.GetKind(), w.GetVia(), w.GetAddr(), float64(w.GetRttUs()) / 1000, w.GetMtu(), w.GetWhy()})
 	}
-	return NodeJSON{v, Instant(v.Created), n.Leader, n.Unreached, ways}, err
+	return NodeJSON{v, Instant(v.Created), n.Leader, n.Unreached, ways, n.GetReservedNanoCpus(), n.GetReservedMemory()}, err
 }
 
 // NetworkJSON is the JSON form of a network.

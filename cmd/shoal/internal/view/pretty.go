@@ -247,6 +247,10 @@ func PrettyNode(w io.Writer, n *shoalv1.NodeInfo) error {
 		p.head("Resources")
 		p.line(1, "CPUs", spec.FormatCPUs(v.NanoCPUs))
 		p.line(1, "Memory", fmt.Sprintf("%.4gGiB", float64(v.Memory)/(1<<30)))
+		if n.GetReservedNanoCpus()+n.GetReservedMemory() > 0 {
+			p.line(1, "Reserved CPUs", spec.FormatCPUs(n.GetReservedNanoCpus()))
+			p.line(1, "Reserved Memory", units.BytesSize(float64(n.GetReservedMemory())))
+		}
 	}
 	p.line(0, "Engine Version", v.Build)
 	p.labels("Engine Labels", v.EngineLabels)

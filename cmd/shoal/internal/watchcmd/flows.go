@@ -1,6 +1,7 @@
 package watchcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,10 @@ Names limit the list to connections from, to or on one of them.`,
 			})
 			if c.Output == "json" {
 				return errors.Join(c.JSON(rows), err)
+			}
+			if len(rows) > maxFlows {
+				fmt.Fprintf(c.Err, "note: these are the %d busiest of %d flows: name a service, or use -o json\n", maxFlows, len(rows))
+				rows = busiest(rows)
 			}
 			table := [][]string{{"NETWORK", "SOURCE", "DESTINATION", "PORT", "CONNECTIONS", "REFUSED"}}
 			failed := [][]string{{"NETWORK", "SOURCE", "DESTINATION", "PORT", "FAILED", "LAST FAILURE"}}
@@ -101,4 +106,22 @@ func showFlows(ctx context.Context, c *cli.Env, byTask bool) ([]flows.Row, error
 	}
 	names := flows.Cluster{Tasks: cl.Tasks, Services: cl.Services, Networks: cl.Networks, ByTask: byTask}
 	return flows.WithFailed(names, flows.Sum(names, told), failed), errors.Join(errs...)
+}
+
+// maxFlows bounds the rows of a table, because a scan of ports makes thousands.
+const maxFlows = 500
+
+// busiest returns the maxFlows rows with the most packets and connections, in their order.
+func busiest(rows []flows.Row) []flows.Row {
+	count := func(r flows.Row) uint64 { return r.Connections + r.Refused + r.Failed }
+	order := make([]int, len(rows))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(count(rows[b]), count(rows[a])) })
+	var out []flows.Row
+	for _, i := range slices.Sorted(slices.Values(order[:maxFlows])) {
+		out = append(out, rows[i])
+	}
+	return out
 }

@@ -56,6 +56,9 @@ func Generate(seed uint64, steps int) Day {
 	if seed%4 == 0 { // it is no habit, because another habit would change the days of all seeds
 		rollStackBack(g)
 	}
+	if seed%5 == 1 {
+		stopService(g)
+	}
 	if seed%5 == 3 {
 		decrypt(g)
 	}

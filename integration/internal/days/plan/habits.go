@@ -30,6 +30,15 @@ func rollStackBack(g *generator) {
 	g.command(s.Team, "stack rollback %s", s.Team)
 }
 
+// stopService stops a service while a machine is drained or an agent restarts, and starts it again.
+func stopService(g *generator) {
+	name, _ := g.service()
+	g.command(name, "svc stop %s", name)
+	pick(g, drain, restartAgent, pruneImages)(g)
+	g.step("as=%s shoal stack %s %s", pick(g, rival(name), Viewer), pick(g, "history", "logs"), Owner(name))
+	g.command(name, "svc start %s", name)
+}
+
 func (g *generator) edit(s Stack) {
 	name := pick(g, s.names()...)
 	v := s.Services[name]

@@ -79,6 +79,9 @@ func (t *turn) command(ctx context.Context) {
 	case t.action == "node demote" && t.args[0] != t.off:
 		t.worker = t.args[0]
 	}
+	if !t.onlyData {
+		t.planned = t.dryRun(ctx)
+	}
 	waiting, interrupt := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -80,6 +80,7 @@ func (t *turn) want(subject, what string, got, want any) {
 }
 
 func (t *turn) checkDone() {
+	t.checkPlan()
 	switch t.action {
 	case "stack deploy":
 		t.checkDeployed(t.args[0], t.args[1])
@@ -89,6 +90,10 @@ func (t *turn) checkDone() {
 		for name, v := range t.now.services {
 			t.want(name, "left", t.names(name) && (t.action == "svc rm" || inStack(v, t.args[0])), false)
 		}
+	case "svc stop", "svc start":
+		is := t.now.services[t.args[0]]
+		t.want(t.args[0], "stopped", is.GetStopped(), t.action == "svc stop")
+		t.want(t.args[0], "short", is.short(), false)
 	case "svc create":
 		t.checkCreated(t.Flag("name"))
 	case "svc scale", "svc update", "svc rollback", "svc promote":

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalnet/shoal/integration/internal/days/plan"
 	"github.com/shoalnet/shoal/integration/internal/world"
+	"github.com/shoalnet/shoal/internal/feature/stack"
 	"github.com/shoalnet/shoal/internal/testkit/app"
 )
 
@@ -156,13 +157,14 @@ type turn struct {
 	before      *state
 	result      world.Result
 	interrupted bool
-	warnings    []string  // of doctor
-	holders     []string  // of the floating address, when the command returned
-	imported    *backup   // what the command has imported
-	stranded    []program // that didn't start again while no manager answered
-	unleased    []program // single writers that did
-	ended       *spell    // that this step has ended
-	answered    int       // how many answers the observer has got
+	planned     []stack.Change // by its dry run
+	warnings    []string       // of doctor
+	holders     []string       // of the floating address, when the command returned
+	imported    *backup        // what the command has imported
+	stranded    []program      // that didn't start again while no manager answered
+	unleased    []program      // single writers that did
+	ended       *spell         // that this step has ended
+	answered    int            // how many answers the observer has got
 	found       []Violation
 }
 

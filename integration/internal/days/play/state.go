@@ -186,7 +186,12 @@ func versionOf(s *shoalv1.ServiceSpec) version {
 }
 
 // replicas returns how many replicas are to run. Those of a job count until they are done.
-func (v service) replicas() int { return int(v.GetSpec().GetReplicas() - v.GetCompleted()) }
+func (v service) replicas() int {
+	if v.GetStopped() {
+		return 0
+	}
+	return int(v.GetSpec().GetReplicas() - v.GetCompleted())
+}
 
 // outside reports whether a service has backends in the place of replicas.
 func (v service) outside() bool { return len(v.GetSpec().GetBackends()) > 0 }

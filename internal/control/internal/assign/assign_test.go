@@ -88,6 +88,7 @@ func TestAssignmentIsWhole(t *testing.T) {
 					// What the leader tells people.
 					"shoal.v1.Service.next_run_ms", "shoal.v1.Service.overrun_ms", "shoal.v1.Service.schedule_zone",
 					"shoal.v1.Service.warnings", "shoal.v1.Service.misfits", "shoal.v1.Network.warnings", "shoal.v1.Task.held",
+					"shoal.v1.Task.ended_for", "shoal.v1.NodeInfo.reserved_nano_cpus", "shoal.v1.NodeInfo.reserved_memory",
 					"shoal.v1.Task.volume_note", "shoal.v1.Task.finding", "shoal.v1.NodeInfo.findings", "shoal.v1.Network.encrypting_waits",
 					"shoal.v1.Task.faults", "shoal.v1.Task.revision", "shoal.v1.Service.revision", "shoal.v1.Service.running", "shoal.v1.Service.stale", "shoal.v1.Service.behind", "shoal.v1.Service.faults", "shoal.v1.Service.desired", "shoal.v1.Service.completed", "shoal.v1.Service.to_complete",
 					"shoal.v1.CanaryCounts.waiting", // only in what nodes report

@@ -59,7 +59,10 @@ func (s *Drafts) CheckChanges(ctx context.Context, req *shoalv1.CheckChangesRequ
 		var private []state.Private
 		var refusal *connect.Error
 		if private, result.Warnings, err = s.cfg.Users.MayChange(ctx, st, ch); err == nil {
-			err = s.try(st, ch, private, result)
+			err = s.try(ctx, st, ch, private, result)
+		}
+		if err == nil && req.GetEffects() {
+			result.Effects = effects(st, ch)
 		}
 		if errors.As(err, &refusal) {
 			result.Code, result.Error = uint32(refusal.Code()), refusal.Message()
@@ -78,8 +81,8 @@ func (s *Drafts) CheckChanges(ctx context.Context, req *shoalv1.CheckChangesRequ
 
 // try does to a copy of the state what Propose would do to the real one. It notes in result whether the
 // change replaces the tasks of a service, and adds warnings.
-func (s *Drafts) try(st *state.State, ch *shoalv1.Change, private []state.Private, result *shoalv1.CheckChangesResponse_Result) error {
-	cmd, err := s.command(st, ch)
+func (s *Drafts) try(ctx context.Context, st *state.State, ch *shoalv1.Change, private []state.Private, result *shoalv1.CheckChangesResponse_Result) error {
+	cmd, err := s.command(ctx, st, ch)
 	if err != nil {
 		return err
 	}
@@ -92,7 +95,7 @@ func (s *Drafts) try(st *state.State, ch *shoalv1.Change, private []state.Privat
 	if _, err := state.Encode(cmd); err != nil {
 		return leader.Error(err)
 	}
-	before := st.Data().Forecast(ch.GetUpdateService().GetName())
+	before := st.Data().Forecast(cmp.Or(ch.GetUpdateService().GetName(), ch.GetRequest().GetRef()))
 	res := st.Try(cmd)
 	if res.Err != nil {
 		return leader.Error(res.Err)
@@ -101,13 +104,13 @@ func (s *Drafts) try(st *state.State, ch *shoalv1.Change, private []state.Privat
 		return nil
 	}
 	c := res.Service.Canary
-	result.ReplacesTasks = st.Stale(res.Service.ID) > 0 || c.Active() && c.Revision == st.Index()
+	result.ReplacesTasks = st.Replaces(res.Service.ID) > 0 || c.Active() && c.Revision == st.Index()
 	result.Warnings = append(result.GetWarnings(), before.Warnings(res.Service)...)
 	return nil
 }
 
 // command returns the command that the call for a change would propose.
-func (s *Drafts) command(st *state.State, ch *shoalv1.Change) (cmd state.Command, err error) {
+func (s *Drafts) command(ctx context.Context, st *state.State, ch *shoalv1.Change) (cmd state.Command, err error) {
 	switch {
 	case ch.CreateNetwork != nil:
 		cmd.CreateNetwork = &state.CreateNetwork{HostRoutes: s.cfg.HostRoutes()}
@@ -122,13 +125,29 @@ func (s *Drafts) command(st *state.State, ch *shoalv1.Change) (cmd state.Command
 		cmd.CreateService = &state.CreateService{ID: spec.NewID(), Created: time.Now().UnixMilli()}
 		cmd.CreateService.Spec, err = s.cfg.Services.SpecIn(st, ch.CreateService)
 	case ch.UpdateService != nil:
-		cmd.UpdateService = &state.UpdateService{Ref: ch.UpdateService.Name, Spec: &spec.ServiceSpec{},
-			Canary: api.ToCanaryRequest(ch.Canary)}
-		*cmd.UpdateService.Spec, err = s.cfg.Services.SpecIn(st, ch.UpdateService)
+		cmd.UpdateService, err = s.cfg.Services.UpdateIn(ctx, st,
+			&shoalv1.UpdateServiceRequest{Ref: ch.GetUpdateService().GetName(), Spec: ch.GetUpdateService(), Canary: ch.GetCanary()})
+	case ch.GetRequest() != nil:
+		cmd.UpdateService, err = s.cfg.Services.UpdateIn(ctx, st, ch.GetRequest())
+	case ch.GetUpdateNode() != nil:
+		cmd.UpdateNode = &state.UpdateNode{Ref: ch.GetUpdateNode().GetRef(), Availability: ch.GetUpdateNode().Availability}
 	case ch.RemoveService != "":
 		cmd.RemoveService = &state.RemoveService{Ref: ch.RemoveService}
 	default:
 		err = leader.Invalid(errors.New("a change to check is empty: set one of its fields"))
 	}
 	return cmd, err
+}
+
+// effects lets the scheduler act on the copy after a change.
+func effects(st *state.State, ch *shoalv1.Change) *shoalv1.Effects {
+	now := time.Now().UnixMilli()
+	if node := ch.GetUpdateNode(); node != nil {
+		return &shoalv1.Effects{Tasks: st.TryNode(node.GetRef(), now)}
+	}
+	e := st.TryService(ch.GetRequest().GetRef(), now)
+	return &shoalv1.Effects{
+		Starts: int32(e.Starts), Stops: int32(e.Stops), Replaces: int32(e.Replaces), Left: int32(e.Left), Paused: e.Paused, NoNode: e.NoNode,
+		Policy: api.ServiceSpec(spec.ServiceSpec{Update: &e.Policy}).GetUpdate(),
+	}
 }

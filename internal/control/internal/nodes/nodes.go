@@ -45,6 +45,8 @@ type Config struct {
 	StoreLAN func(ctx context.Context, node string, r *shoalv1.LANReport) error
 	// WantsImages takes a report's images, and says whether the node has to send its whole list.
 	WantsImages func(*shoalv1.ReportRequest) bool
+	// Updating returns the IDs of the services whose counts the nodes are to report.
+	Updating func() []string
 	// TooLow returns the error of a change in a cluster below levels.Lowest.
 	TooLow func() error
 }
@@ -77,6 +79,7 @@ func (s *Nodes) List(st *state.State, req *shoalv1.ListNodesRequest) (*shoalv1.L
 		if text := pathText(st, n, info.Unreached); text != "" {
 			info.Message = strings.TrimPrefix(info.Message+"; "+text, "; ")
 		}
+		info.ReservedNanoCpus, info.ReservedMemory = st.Reserved(n.ID)
 		info.DiskFault = s.cfg.Faults.DiskOf(n)
 		if info.DiskFault != "" {
 			info.Message = strings.TrimPrefix(info.Message+"; "+info.DiskFault, "; ")

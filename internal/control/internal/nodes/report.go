@@ -110,7 +110,7 @@ func (s *Nodes) Report(ctx context.Context, r *shoalv1.ReportRequest) (*shoalv1.
 	if r.TasksKnown {
 		s.h.Reports.Tells(r.Node)
 	}
-	return &shoalv1.ReportResponse{WantImages: s.cfg.WantsImages(r), VolumesIndex: volumes}, nil
+	return &shoalv1.ReportResponse{WantImages: s.cfg.WantsImages(r), VolumesIndex: volumes, Updating: s.cfg.Updating()}, nil
 }
 
 // CheckEndpoints tells a node what the managers did not give of what others say they

@@ -3,7 +3,6 @@ package services
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -49,7 +48,7 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 			return nil, err
 		}
 	}
-	s.orderNetworks(&sp, "")
+	s.h.Read(func(st *state.State) { orderNetworks(st, &sp, "") })
 	id := leader.RequestID(req.Id, rpc.Incoming(ctx))
 	cmd := state.Command{CreateService: &state.CreateService{ID: id, Spec: sp, Created: time.Now().UnixMilli()}}
 	if s.h.Level() >= levels.V1_2 {
@@ -72,57 +71,19 @@ func (s *Services) CreateService(ctx context.Context, req *shoalv1.CreateService
 
 // UpdateService changes a service's spec, scales it, or takes one of its other steps.
 func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateServiceRequest) (*shoalv1.UpdateServiceResponse, error) {
-	cmd := &state.UpdateService{Ref: req.Ref, Version: req.Version}
-	if len(req.RoutesFrom) > 0 {
-		cmd.RoutesFrom = &req.RoutesFrom
+	var cmd *state.UpdateService
+	var err error
+	s.h.Read(func(st *state.State) { cmd, err = s.UpdateIn(ctx, st, req) })
+	if err != nil {
+		return nil, err
 	}
-	if cmd.RoutesFrom != nil && req.Spec == nil {
-		return nil, leader.Invalid(errors.New("taking routes from other services needs a spec that has them"))
-	}
-	if req.Spec != nil {
-		sp, err := s.serviceSpec(req.Spec)
-		if err != nil {
-			return nil, err
-		}
-		s.orderNetworks(&sp, req.GetRef())
-		cmd.Spec, cmd.Restore = &sp, req.GetRestore() && s.h.Level() >= levels.V1_2
-	}
-	if req.Replicas != nil {
-		n := int(*req.Replicas)
-		cmd.Replicas = &n
-	}
-	cmd.Rollback = req.Rollback
-	if cmd.Rollback && (cmd.Spec != nil || cmd.Replicas != nil) {
-		return nil, leader.Invalid(errors.New("rollback of a service can't be combined with a new spec or replicas"))
-	}
-	cmd.Rebalance = req.Rebalance
-	if cmd.Rebalance && (cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback) {
-		return nil, leader.Invalid(errors.New("rebalancing a service can't be combined with another change"))
-	}
-	cmd.Canary = api.ToCanaryRequest(req.Canary)
-	if cmd.Canary != nil && (cmd.Rollback || cmd.Rebalance) {
-		return nil, leader.Invalid(errors.New("a canary can't be combined with a rollback or with rebalancing"))
-	}
-	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Rebalance || cmd.Canary != nil
-	cmd.Promote = req.Promote
-	if cmd.Promote && changes {
-		return nil, leader.Invalid(errors.New("promoting a canary can't be combined with another change"))
-	}
-	cmd.Run = req.GetRun()
-	if cmd.Run && (changes || cmd.Promote) {
-		return nil, leader.Invalid(errors.New("running a job can't be combined with another change"))
-	}
-	if !changes && !cmd.Promote && !cmd.Run {
-		return nil, leader.Invalid(errors.New("update of a service: neither a spec nor replicas are given"))
-	}
-	cmd.Now, cmd.ByLoad = time.Now().UnixMilli(), cmd.Rebalance
+	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Canary != nil
 	var before state.Forecast
 	var unmoved string
 	var was spec.Service
 	s.h.Read(func(st *state.State) {
 		before = st.Data().Forecast(cmd.Ref)
 		was, _ = st.Service(cmd.Ref) // the command names a service that is missing
-		cmd.KeepPreviousSize = rights.OutgrowsWayBack(st, leader.UserOf(ctx), req)
 		if cmd.Rebalance {
 			unmoved = st.Unmoved(cmd.Ref)
 		}
@@ -146,7 +107,7 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	out := api.Service(*res.Service, 0)
 	if unmoved != "" {
 		out.Warnings = []string{unmoved}
-	} else if changes && !cmd.Rebalance {
+	} else if changes {
 		out.Warnings = append(before.Warnings(res.Service), rights.ScaleWarnings(leader.UserOf(ctx), res.Service)...)
 		s.h.Read(func(st *state.State) {
 			out.Warnings = append(out.Warnings, st.Surroundings().OfService(res.Service)...)

@@ -2,14 +2,16 @@ package services
 
 import (
 	"cmp"
+	"slices"
+
 	"github.com/shoalnet/shoal/api"
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
+	"github.com/shoalnet/shoal/internal/feature/jobs"
 	jobsleader "github.com/shoalnet/shoal/internal/feature/jobs/onleader"
 	"github.com/shoalnet/shoal/internal/feature/volumes/onleader/backups"
 	"github.com/shoalnet/shoal/internal/leader"
 	"github.com/shoalnet/shoal/internal/state"
 	"github.com/shoalnet/shoal/spec"
-	"slices"
 )
 
 // serviceSpec returns a request's spec as it is proposed.
@@ -39,6 +41,9 @@ func (s *Services) SpecIn(st *state.State, in *shoalv1.ServiceSpec) (spec.Servic
 	}
 	if err == nil {
 		err = cmp.Or(jobsleader.Check(sp), backups.CheckTimes(sp))
+	}
+	if was, _ := st.Service(sp.Name); err == nil && sp.Schedule != was.Spec.Schedule {
+		err = jobs.Misleading(sp.Schedule)
 	}
 	if err == nil {
 		err = s.routes.Prepare(st, &sp)

@@ -88,7 +88,7 @@ func (s *Services) TaskInfo(st *state.State, t spec.Task, faults map[string][]*s
 	w := api.Task(t)
 	w.Faults, w.Revision, w.VolumeNote = faults[t.ID], st.TaskRevision(t.ID), st.VolumeNote(t.ID)
 	w.Finding, w.Canary = s.faults.OfTask(st, t), st.InCanary(t)
-	w.Held = st.Held(t.ID, time.Now().UnixMilli())
+	w.Held, w.EndedFor = st.Held(t.ID, time.Now().UnixMilli()), st.EndedFor(t.ID)
 	return w
 }
 

@@ -3,6 +3,8 @@
 package onnode
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	shoalv1 "github.com/shoalnet/shoal/api/shoal/v1"
@@ -26,9 +28,13 @@ type Counter struct {
 	// Waiting returns how many of its requests have waited for a second, by the task's ID. It may be nil.
 	Waiting func() map[string]uint64
 
-	read    time.Time
-	answers answers
+	read     time.Time
+	answers  answers
+	updating []string
 }
+
+// Reported takes the services whose ordinary updates the leader watches.
+func (c *Counter) Reported(resp *shoalv1.ReportResponse) { c.updating = resp.GetUpdating() }
 
 // Report adds the totals of all replicas of the services with an active canary. It lists those without traffic, too,
 // because the leader counts from the first total that it gets.
@@ -45,7 +51,7 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 	}
 	local := map[string]*shoalv1.CanaryCounts{} // by namespace
 	defer c.answers.add(c.Kernel, local)
-	if len(active) == 0 {
+	if len(active)+len(c.updating) == 0 {
 		return
 	}
 	var proxied map[string]struct{ Requests, Errors uint64 }
@@ -58,7 +64,7 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 	}
 	c.read, req.CanaryCounts = time.Now(), map[string]*shoalv1.CanaryCounts{}
 	endpoints := v.AllEndpoints()
-	for id := range active {
+	for _, id := range slices.AppendSeq(slices.Clone(c.updating), maps.Keys(active)) {
 		for _, e := range endpoints.Of(id) {
 			sent := proxied[e.Task]
 			req.CanaryCounts[e.Task] = &shoalv1.CanaryCounts{Requests: sent.Requests, Errors: sent.Errors,
@@ -67,7 +73,7 @@ func (c *Counter) Report(req *shoalv1.ReportRequest) {
 	}
 	for _, t := range a.Tasks {
 		out := req.CanaryCounts[t.ID]
-		if out == nil || c.Kernel == nil {
+		if out == nil || c.Kernel == nil || !active[t.Service] {
 			continue
 		}
 		// The namespace is missing after the task's end. The leader takes zeros for no news.

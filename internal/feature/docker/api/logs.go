@@ -70,7 +70,7 @@ type output struct {
 }
 
 func (s *Server) output(w http.ResponseWriter, r *http.Request) (*output, error) {
-	o := &output{w: w, r: r, opt: client.LogOptions{Follow: flag(r, "follow")}, details: map[string]string{}}
+	o := &output{w: w, r: r, opt: client.LogOptions{Follow: flag(r, "follow"), Details: flag(r, "details")}, details: map[string]string{}}
 	if !flag(r, "stdout") && !flag(r, "stderr") {
 		return nil, status(http.StatusBadRequest, "Bad parameters: you must choose at least one stream")
 	}
@@ -188,7 +188,7 @@ func (s *Server) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 	if err := o.begin(); err != nil {
 		return err
 	}
-	return o.end(s.c.ServiceLogs(r.Context(), v.Id, v.GetSpec().GetName(), o.opt, o.sink()))
+	return o.end(s.c.Logs(r.Context(), []*shoalv1.Service{v}, o.opt, o.sink()))
 }
 
 func (s *Server) taskLogs(w http.ResponseWriter, r *http.Request) error {

@@ -27,7 +27,9 @@ func (s *Server) diskUsage(w http.ResponseWriter, r *http.Request) error {
 	}
 	out.Images, out.Containers, out.Volumes, out.BuildCache = []image.Summary{}, []container.Summary{}, []volume.Volume{}, []any{}
 	for _, i := range images {
-		out.Images = append(out.Images, i.summary())
+		summary := i.summary()
+		summary.SharedSize = 0 // with -1, clients count no image as used
+		out.Images = append(out.Images, summary)
 		out.LayersSize += max(i.first.GetSize(), 0)
 	}
 	all, nets, err := s.here(ctx, true)

@@ -35,7 +35,7 @@ func imageNeedsOf(st *state.State, node string) (all imageNeeds) {
 			add(v.Spec.Name, spec.ImagePrevious, v.Previous.Task.Image)
 		}
 	}
-	for sp := range st.Deploys().FormerServices() {
+	for sp := range st.Histories().FormerServices() {
 		add(sp.Name, spec.ImagePrevious, sp.Task.Image)
 	}
 	if node == "" {

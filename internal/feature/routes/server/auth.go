@@ -38,7 +38,7 @@ func (x *exchange) basicAuth() bool {
 		return false
 	}
 	if o.UserHeader != "" {
-		x.added = append(x.added, routeopt.Header{Name: o.UserHeader, Value: name})
+		x.added = append(x.added, routeopt.Header{Name: o.UserHeader, Value: asHeaderValue(name)})
 	}
 	return true
 }

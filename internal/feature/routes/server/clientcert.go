@@ -132,10 +132,7 @@ func (x *exchange) certified() bool {
 		return false
 	}
 	if o.UserHeader != "" && o.BasicAuth == "" {
-		subject := x.r.TLS.PeerCertificates[0].Subject.String()
-		if !httpguts.ValidHeaderFieldValue(subject) {
-			subject = strconv.Quote(subject)
-		}
+		subject := asHeaderValue(x.r.TLS.PeerCertificates[0].Subject.String())
 		x.added = append(x.added, routeopt.Header{Name: o.UserHeader, Value: subject})
 	}
 	return true
@@ -180,4 +177,12 @@ func (x *exchange) verifyClient() error {
 		}
 	}
 	return err
+}
+
+// asHeaderValue quotes a name that a header can't hold as it is.
+func asHeaderValue(name string) string {
+	if httpguts.ValidHeaderFieldValue(name) {
+		return name
+	}
+	return strconv.Quote(name)
 }

@@ -145,7 +145,8 @@ func (d diagnosis) scheduled() *Problem {
 func (d diagnosis) failing() *Problem {
 	job := spec.ServiceSpec{Mode: d.GetSpec().GetMode()}.Job()
 	ended := func(t *shoalv1.Task) bool {
-		return t.Revision == d.Revision && (crashed(t) || !job && inState(t, spec.TaskComplete) && t.Desired == spec.DesiredRunning)
+		rebooted := causeof.Task(t).Code == cause.NodeRestarted // that is no fault of its program
+		return t.Revision == d.Revision && !rebooted && (crashed(t) || !job && inState(t, spec.TaskComplete) && t.Desired == spec.DesiredRunning)
 	}
 	failures, alive, recovered := map[Place]int{}, map[Place]bool{}, map[Place]bool{}
 	for _, t := range d.tasks {

@@ -94,7 +94,7 @@ func needsCheck(procedure string, h http.Header) bool {
 func (s *Users) run(
 	ctx context.Context, procedure string, h http.Header, request proto.Message, handle access.Handler,
 ) error {
-	a, audited := &leader.Act{Actor: s.actorOf(ctx, h)}, false
+	a, audited := &leader.Act{Actor: s.actorOf(ctx, h), Deploy: leader.DeployOf(h)}, false
 	a.Entry, audited = access.Entry(a.Actor, procedure, request)
 	if err := s.h.Verify(); err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"github.com/shoalnet/shoal/gossip"
 	"github.com/shoalnet/shoal/internal/api/client"
 	dockerapi "github.com/shoalnet/shoal/internal/feature/docker/api"
+	"github.com/shoalnet/shoal/internal/feature/logs/logstore"
 	"github.com/shoalnet/shoal/internal/peer"
 	"github.com/shoalnet/shoal/internal/plane/ingress/ingresstest"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
@@ -111,7 +112,7 @@ func (m *Machine) equip(cfg *agent.Config) {
 	if m.images == nil {
 		m.assemble()
 	}
-	cfg.Origin = m.Addr
+	cfg.Origin, cfg.LogAge, cfg.LogPercent = m.Addr, logstore.DefaultAge, logstore.DefaultPercent
 	cfg.Ready = func() { m.ready <- struct{}{} }
 	cfg.Volumes = &volume.Store{Dir: filepath.Join(cfg.DataDir, "volumes")}
 	cfg.Files = m.programs.files.machine()

@@ -3,7 +3,10 @@ package sim
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"iter"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -16,6 +19,7 @@ type output struct {
 	mu    sync.Mutex
 	lines []runtime.LogLine
 	run   time.Time // when the last run was created
+	file  string    // also gets the lines, as a shim writes them
 }
 
 func (o *output) beginRun() {
@@ -40,7 +44,13 @@ func (s stream) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for line := range bytes.Lines(bytes.Clone(b)) {
-		s.lines = append(s.lines, runtime.LogLine{Time: time.Now(), Stderr: s.stderr, Line: bytes.TrimSuffix(line, []byte("\n"))})
+		l := runtime.LogLine{Time: time.Now(), Stderr: s.stderr, Line: bytes.TrimSuffix(line, []byte("\n"))}
+		s.lines = append(s.lines, l)
+		_ = os.MkdirAll(filepath.Dir(s.file), 0o700) // a program doesn't notice that its output is lost
+		if f, err := os.OpenFile(s.file, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err == nil {
+			fmt.Fprintf(f, "%d %s %s\n", l.Time.UnixNano(), map[bool]string{false: "o", true: "e"}[l.Stderr], l.Line)
+			_ = f.Close()
+		}
 	}
 	return len(b), nil
 }

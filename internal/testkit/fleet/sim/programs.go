@@ -119,7 +119,7 @@ func (p *programs) Create(ctx context.Context, rt runtime.Task) (runtime.Sandbox
 	if err != nil {
 		return box, err
 	}
-	t := &task{Task: rt, output: &output{}, run: &Run{ID: rt.ID, Task: rt.Name}, ended: make(chan struct{})}
+	t := &task{Task: rt, output: &output{file: filepath.Join(p.dataDir, "tasks", rt.ID, runtime.OutputFile)}, run: &Run{ID: rt.ID, Task: rt.Name}, ended: make(chan struct{})}
 	t.status = runtime.Status{ID: rt.ID, Name: rt.Name, State: runtime.Created, Sandbox: box, Data: rt.Data}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -232,7 +232,7 @@ func (p *programs) Remove(ctx context.Context, id string) error {
 		return err
 	}
 	p.change(id, func(*task) { delete(p.tasks, id) })
-	return os.RemoveAll(filepath.Join(p.dir, id))
+	return errors.Join(os.RemoveAll(filepath.Join(p.dir, id)), os.RemoveAll(filepath.Join(p.dataDir, "tasks", id)))
 }
 
 // Renew keeps only the task's output.

@@ -2,6 +2,7 @@ package agentcmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/shoalnet/shoal/cmd/shoal/internal/keyvalue"
 	"github.com/shoalnet/shoal/internal/base/quiet"
 	"github.com/shoalnet/shoal/internal/feature/docker/engine"
+	"github.com/shoalnet/shoal/internal/feature/logs/logstore"
 	"github.com/shoalnet/shoal/internal/runtime/container"
 	"github.com/shoalnet/shoal/internal/runtime/ulimit"
 	"github.com/shoalnet/shoal/internal/runtime/volume"
@@ -143,6 +145,9 @@ Their sockets would give a task control of the cluster or the node.`,
 			if cfg.Labels = l; err != nil {
 				return cli.UsageError(cmd, fmt.Errorf("--label: %w", err))
 			}
+			if cfg.LogAge < 0 || !(cfg.LogPercent >= 0 && cfg.LogPercent <= 100) {
+				return cli.UsageError(cmd, errors.New("--log-age takes a duration like 168h, and --log-percent a number from 0 to 100"))
+			}
 			if cfg.ImageTTL < 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--image-ttl %s is negative: use 0 to keep images", cfg.ImageTTL))
 			}
@@ -209,6 +214,8 @@ Their sockets would give a task control of the cluster or the node.`,
 	f.StringArrayVar(&ctr.Pull.Insecure, "insecure-registry", nil, "registry to use without TLS or without checking certificates: HOST[:PORT] or an address range in CIDR format (repeatable)")
 	f.StringArrayVar(&ctr.Pull.Mirrors, "registry-mirror", nil, "URL of a mirror to try before Docker Hub (repeatable)")
 	f.DurationVar(&ctr.Pull.Stall, "pull-timeout", time.Minute, "how long to wait for data from a registry before a pull times out")
+	f.DurationVar(&cfg.LogAge, "log-age", logstore.DefaultAge, "how long to keep the output of replicas, also of replaced ones")
+	f.Float64Var(&cfg.LogPercent, "log-percent", logstore.DefaultPercent, "share of the data directory's disk that this output may take")
 	f.DurationVar(&cfg.ImageTTL, "image-ttl", 7*24*time.Hour, "how long to keep an image after its last task ended (0: forever); applies only to images pulled automatically for tasks")
 	f.StringVar(&cfg.Instance, "instance", defaultInstance, "name prefix of the agent's kernel objects, to run several agents on one machine")
 	f.BoolVar(&stopTasks, "stop-tasks", false, "drain and stop the node's tasks whenever the agent stops, not only at a shutdown; for a node that runs in a container")

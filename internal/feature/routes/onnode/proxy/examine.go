@@ -43,7 +43,7 @@ func (p *Proxy) examine(ctx context.Context, what wire.Examine) []wire.Fault {
 // diagnosis says why requests to a replica fail, and what to do.
 type diagnosis struct{ why, hint string }
 
-const replaceHint = "see 'shoal svc logs'; a health check would have such a replica replaced"
+const replaceHint = "see 'shoal svc logs'; a health check that makes such a request has the replica replaced"
 
 // aboutTLS explains a fault in which a route and its replica disagree about TLS, and returns false for other faults.
 func aboutTLS(f wire.Fault) (diagnosis, bool) {

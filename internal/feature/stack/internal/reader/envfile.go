@@ -22,8 +22,7 @@ func (r *reader) readComposeEnvFile(l *layer, path string, own, env map[string]a
 			known[name] = textAt(v)
 		}
 	}
-	maps.Copy(known, l.vars.file)
-	gaps, err := r.readDotEnv(path, &variables{shell: l.vars.shell, file: known, gaps: l.vars.gaps}, values)
+	gaps, err := r.readDotEnv(path, &variables{shell: l.vars.shell, file: l.vars.file, below: []map[string]string{known}, gaps: l.vars.gaps}, values)
 	if err != nil {
 		return err
 	}

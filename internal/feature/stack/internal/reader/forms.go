@@ -43,6 +43,7 @@ func (r *reader) longForms(l *layer, dir string) error {
 			}
 			s[f.key] = list
 		}
+		r.longBuild(s, dir)
 	}
 	for _, section := range sections[1:] {
 		for name, o := range objects(l.model, section) {
@@ -114,6 +115,10 @@ func (r *reader) longMount(item any, dir string) ([]any, error) {
 		if r.compose != nil && v.Type == "bind" {
 			madeAt(mapAt(item), "bind")["create_host_path"] = true
 		}
+	}
+	// Compose leaves its default out, also where that is all of the mapping.
+	if bind := mapAt(item, "bind"); bind != nil && bind["create_host_path"] == nil && (r.compose != nil || len(bind) == 0) {
+		bind["create_host_path"] = true
 	}
 	source := textAt(item, "source")
 	if textAt(item, "type") == "bind" && r.abs(dir, source) == filepath.Join(dir, source) {

@@ -2,7 +2,6 @@ package reader
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -153,10 +152,12 @@ var assignmentRE = regexp.MustCompile(`^\s*(?:export\s+)?([\w.-]+)\s*(?:[=:]\s*(
 // gapsOfFile returns the gaps of a text in the format of .env, by the names that it sets. values has what it gave.
 func (v *variables) gapsOfFile(path, text string, values map[string]string) map[string][]Gap {
 	out := map[string][]Gap{}
-	known := &variables{shell: v.shell, file: map[string]string{}, gaps: map[string][]Gap{}}
-	maps.Copy(known.file, values)
-	maps.Copy(known.file, v.file)
-	maps.Copy(known.gaps, v.gaps)
+	known := &variables{shell: v.shell, file: v.file, below: append(slices.Clip(v.below), values), gaps: map[string][]Gap{}}
+	for _, name := range nameRE.FindAllString(text, -1) { // a long .env isn't copied for each file
+		if gaps, has := v.gaps[name]; has {
+			known.gaps[name] = gaps
+		}
+	}
 	for i, line := range strings.Split(text, "\n") {
 		m := assignmentRE.FindStringSubmatch(strings.TrimSpace(line))
 		if m == nil {
@@ -188,3 +189,5 @@ func substituted(written string) string {
 	written, _, _ = strings.Cut(written, " #")
 	return written
 }
+
+var nameRE = regexp.MustCompile(`[A-Za-z_]\w*`)

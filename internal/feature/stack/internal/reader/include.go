@@ -39,6 +39,7 @@ func (r *reader) open(path, place string) (*source, error) {
 
 // include adds the objects of the files that a layer includes. via has the files that led to the layer.
 func (r *reader) include(l *layer, dir string, via []string) error {
+	all := map[string]any{}
 	for _, item := range listOf(l.model["include"]) {
 		paths := listOf(item)
 		if mapAt(item) != nil {
@@ -79,11 +80,38 @@ func (r *reader) include(l *layer, dir string, via []string) error {
 				return err
 			}
 		}
-		if err := adopt(l.model, model); err != nil {
+		if err := adopt(all, model); err != nil {
 			return fmt.Errorf("%s: %w", place, err)
 		}
 	}
 	delete(l.model, "include")
+	return r.overrideIncluded(l, all)
+}
+
+// overrideIncluded adds included objects to a layer. Its own definition of one changes that, as a later file does in Compose.
+func (r *reader) overrideIncluded(l *layer, included map[string]any) error {
+	earlier, later := *l, *l
+	earlier.model, later.model = map[string]any{}, map[string]any{}
+	for _, section := range sections {
+		for name, v := range mapAt(included, section) {
+			if own, ok := mapAt(l.model, section)[name]; ok && !same(own, v) {
+				madeAt(earlier.model, section)[name], madeAt(later.model, section)[name] = v, own
+			}
+			madeAt(l.model, section)[name] = v
+		}
+	}
+	if len(earlier.model) == 0 {
+		return nil
+	}
+	merged, err := r.mergedByCompose([]*layer{&earlier, &later})
+	if err != nil {
+		return err
+	}
+	for _, section := range sections {
+		for name, v := range mapAt(merged.model, section) {
+			madeAt(l.model, section)[name] = v
+		}
+	}
 	return nil
 }
 
@@ -110,8 +138,8 @@ func adopt(model, included map[string]any) error {
 		for _, name := range slices.Sorted(maps.Keys(from)) {
 			to := madeAt(model, section)
 			if own, ok := to[name]; ok && !same(own, from[name]) {
-				return fmt.Errorf("%s.%s is defined differently in the included file: "+
-					"rename one, or override it in a second file with -c", section, name)
+				return fmt.Errorf("%s.%s is defined differently in two included files: "+
+					"rename one, or list both under one path", section, name)
 			}
 			to[name] = from[name]
 		}

@@ -18,8 +18,9 @@ import (
 // variables are those that a file can use.
 type variables struct {
 	shell map[string]string
-	file  map[string]string // of .env; the shell's go before them
-	gaps  map[string][]Gap  // of the values in file
+	file  map[string]string   // of .env; the shell's go before them
+	gaps  map[string][]Gap    // of the values in file
+	below []map[string]string // further values, of which the first one counts
 	// broken is the error of a .env that can't be parsed, and text is its content. 'docker stack' doesn't read
 	// the file, so the error counts only if the stack needs a variable from it.
 	broken error
@@ -32,14 +33,17 @@ func (v *variables) lookup(name string) (string, bool) {
 		return value, true
 	}
 	value, ok := v.file[name]
+	for i := 0; !ok && i < len(v.below); i++ {
+		value, ok = v.below[i][name]
+	}
 	return value, ok
 }
 
 // onlyInFile reports whether .env sets a variable that the shell doesn't have.
 func (v *variables) onlyInFile(name string) bool {
 	_, shell := v.shell[name]
-	_, file := v.file[name]
-	return file && !shell
+	_, set := v.lookup(name)
+	return set && !shell
 }
 
 // unreadable returns an error if a variable may be in a .env that can't be parsed.

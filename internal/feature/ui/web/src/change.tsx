@@ -29,6 +29,9 @@ interface Props {
   children?: ComponentChildren;
 }
 
+/** Milliseconds in which a plan can't be confirmed: its button appears under the pointer of a double click. */
+const READING_TIME = 600;
+
 function PlanText({ plan }: { plan: Plan }) {
   return (
     <>
@@ -52,6 +55,7 @@ function ChangeDialog({ label, change, children, onClose }: Props & { onClose: (
   const form = useRef<HTMLFormElement>(null);
   const cancel = useRef<HTMLButtonElement>(null);
   const [planned, setPlanned] = useState<{ change: Change; plan: Plan }>();
+  const [unread, setUnread] = useState(false);
 
   const { submit, busy, error } = useSubmit(async (fields) => {
     if (!planned) {
@@ -59,8 +63,11 @@ function ChangeDialog({ label, change, children, onClose }: Props & { onClose: (
       const plan = await post<Plan>("/api/plan", asked);
       cancel.current?.focus(); // a second Enter confirms nothing unread
       setPlanned({ change: asked, plan });
+      setUnread(true);
+      setTimeout(setUnread, READING_TIME, false);
       return;
     }
+    if (unread) return;
     const { version, image = planned.change.image } = planned.plan;
     try {
       await post("/api/apply", { ...planned.change, version, image });
@@ -85,7 +92,7 @@ function ChangeDialog({ label, change, children, onClose }: Props & { onClose: (
           <button ref={cancel} type="button" onClick={() => dialog.current!.close()}>
             Cancel
           </button>
-          <button class="main" aria-disabled={busy}>
+          <button class="main" aria-disabled={busy || unread}>
             {planned ? label : "Show what will happen"}
           </button>
         </p>

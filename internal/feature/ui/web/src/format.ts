@@ -8,10 +8,13 @@ export const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" }).f
 
 /** Writes the timestamps of a message in the reader's time zone, and today's without the date. */
 export function localTimes(text: string): string {
-  return text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (stamp) => {
-    const at = new Date(stamp);
-    return at.toDateString() === new Date().toDateString() ? clock(at) : at.toLocaleString("en-GB");
-  });
+  return text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, moment);
+}
+
+/** A time in the reader's zone, with its date unless that is today. */
+export function moment(time: string | number): string {
+  const at = new Date(time);
+  return at.toDateString() === new Date().toDateString() ? clock(at) : at.toLocaleString("en-GB");
 }
 
 export function ago(at: number): string {

@@ -1,7 +1,7 @@
 // The output of all replicas of a service.
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { follow } from "./api";
-import { clock, search } from "./format";
+import { moment, number } from "./format";
 import { useWhileVisible } from "./hooks";
 import { Failure, Section, useSearch } from "./parts";
 
@@ -10,24 +10,27 @@ interface Line {
   at?: number;
   stderr?: boolean;
   note?: boolean;
+  run?: string;
   text: string;
 }
 
 const MOST_LINES = 1000;
-const TERMINAL_COLOURS = /\x1b\[[0-9;]*m/g;
+const TYPING_TIME = 300;
 
 /** Adds lines in the order of their times. Each replica has its own stream, so older lines can come later. */
 const merged = (old: Line[], more: Line[]) =>
   [...old, ...more].sort((a, b) => (a.at ?? 0) - (b.at ?? 0)).slice(-MOST_LINES);
 
-function lineRow({ task, at, stderr, note, text }: Line) {
+function lineRow({ task, at, stderr, note, text, run }: Line, i: number, all: Line[]) {
+  const begins = run && all.findIndex((line) => line.run === run) === i;
   return (
     <div class={note ? "dim" : ""}>
+      {begins && <p class="note">Run of {at && new Date(at).toLocaleString("en-GB")}</p>}
       <span class="dim">
-        {at && clock(at)} {task}
+        {at && moment(at)} {task}
         {stderr && " stderr"}
       </span>{" "}
-      <bdi>{text.replace(TERMINAL_COLOURS, "")}</bdi>
+      <bdi>{text}</bdi>
     </div>
   );
 }
@@ -44,11 +47,15 @@ export function Logs({ id }: { id: string }) {
     message: (more: Line[]) => setLines((old) => merged(old, more)),
     lost: setError,
   };
-  useWhileVisible((signal) => follow(`/api/services/${id}/logs`, signal, listener), [id]);
-  const rows = useMemo(
-    () => search(lines, query, (line) => [line.task, line.text]).map(lineRow),
-    [lines, query],
-  );
+  // The nodes search all output that they keep.
+  const [sought, setSought] = useState("");
+  useEffect(() => {
+    const timer = setTimeout(setSought, TYPING_TIME, query.trim());
+    return () => clearTimeout(timer);
+  }, [query]);
+  const path = `/api/services/${id}/logs${sought && `?search=${encodeURIComponent(sought)}`}`;
+  useWhileVisible((signal) => follow(path, signal, listener), [path]);
+  const rows = useMemo(() => lines.map(lineRow), [lines]);
 
   // The box follows new lines, unless its reader has scrolled up.
   const box = useRef<HTMLDivElement>(null);
@@ -62,8 +69,11 @@ export function Logs({ id }: { id: string }) {
   }, [rows]);
 
   return (
-    <Section title="Logs of all replicas" tools={field(lines.length)}>
+    <Section title="Logs of all replicas" tools={field(Infinity)}>
       <Failure text={error} />
+      {lines.length >= MOST_LINES && (
+        <p class="note">These are the last {number(MOST_LINES)} lines. A search also finds older ones.</p>
+      )}
       <div
         class="log"
         ref={box}
@@ -73,7 +83,7 @@ export function Logs({ id }: { id: string }) {
         aria-label="Output"
         onScroll={onScroll}
       >
-        {rows.length > 0 ? rows : <span class="dim">No output.</span>}
+        {rows.length > 0 ? rows : <span class="dim">{sought ? "No line has that text." : "No output."}</span>}
       </div>
     </Section>
   );

@@ -11,7 +11,7 @@ import { NetworksPage } from "./networks";
 import { NodePage, NodesPage } from "./nodes";
 import { Overview } from "./overview";
 import { Empty, Failure } from "./parts";
-import { mayDrain, mayReadAudit, type Rights } from "./rights";
+import type { Rights } from "./rights";
 import { ServicePage } from "./service";
 import { ServicesPage } from "./services";
 import { SignIn, useSession } from "./signin";
@@ -55,7 +55,7 @@ function Page({ page, id, rights, stale }: { page: string; id?: string; rights: 
   if (page === "services" && id) {
     const service = cluster.services.get(id);
     return service ? (
-      <ServicePage service={service} rights={rights} />
+      <ServicePage service={service} role={rights.role} />
     ) : (
       <Empty>There is no such service.</Empty>
     );
@@ -63,7 +63,7 @@ function Page({ page, id, rights, stale }: { page: string; id?: string; rights: 
   if (page === "nodes" && id) {
     const node = cluster.nodes.get(id);
     return node ? (
-      <NodePage node={node} mayChange={mayDrain(rights)} />
+      <NodePage node={node} mayChange={rights.mayDrain ?? false} />
     ) : (
       <Empty>There is no such node.</Empty>
     );
@@ -92,7 +92,7 @@ const focusContent = () => document.querySelector("main")?.focus({ preventScroll
 function App({ session, signOut }: { session: Rights; signOut: () => void }) {
   const rights = usePoll<Rights>("/api/session", session).value ?? session; // a role can change
   const who = rights.user ? `${rights.user} (${rights.role})` : rights.scope !== "full" && "read-only";
-  const pages = Object.entries(PAGES).filter(([path]) => path !== "audit" || mayReadAudit(rights));
+  const pages = Object.entries(PAGES).filter(([path]) => path !== "audit" || rights.mayReadAudit);
   const stale = staleness(useLiveCluster());
   const address = useEventValue(window, "hashchange", () => location.hash);
   const [, page = "", id] = address.split("/");

@@ -41,9 +41,9 @@ function Tiles({ nodes, size, usage }: { nodes: Node[]; size: number; usage?: Us
         {shown.map((node) => (
           <li key={node.id} class={`card ${worstProblem(node)?.level ?? ""}`}>
             <NodeLabel node={node} />
-            <p class="note">{facts(node.addr, count(tasksOnNode(node.id).length, "task"))}</p>
+            <p class="note">{facts(node.addr, count(unfinished(node.id).length, "task"))}</p>
             {usage && <p class="note">{loadText(usage.nodes[node.id])}</p>}
-            <Squares tasks={tasksOnNode(node.id)} most={14} />
+            <Squares tasks={unfinished(node.id)} most={14} />
           </li>
         ))}
       </ul>
@@ -129,4 +129,8 @@ export function NodePage({ node, mayChange }: { node: Node; mayChange: boolean }
       <Events about={{ type: "node", name }} />
     </>
   );
+}
+
+function unfinished(node: string) {
+  return tasksOnNode(node).filter((task) => task.state !== "complete");
 }

@@ -9,7 +9,7 @@ import { usePoll } from "./hooks";
 import { Logs } from "./logs";
 import { Problems } from "./problems";
 import { Requests } from "./requests";
-import { mayChange, mayReadLogs, type Rights } from "./rights";
+import { Runs, jobState } from "./runs";
 import { Specification, type Setting } from "./settings";
 import { isJob, networkName, tasksOfService } from "./store";
 import { Tabs } from "./tabs";
@@ -25,6 +25,8 @@ interface Detail {
   args: string;
   previous: boolean;
   spec: Setting[];
+  mayChange: boolean;
+  mayReadLogs: boolean;
 }
 
 function Actions({ service, detail }: { service: Service; detail: Detail }) {
@@ -81,13 +83,14 @@ function Actions({ service, detail }: { service: Service; detail: Detail }) {
 }
 
 function summary(service: Service, detail?: Detail): string {
-  const { running, done = 0, want, mode, ports } = service;
+  const { running, want, mode, ports } = service;
   const vips = Object.entries(detail?.vips ?? {}).map(
     ([network, addrs]) => `virtual IP ${addrs.join(", ")} on ${networkName(network)}`,
   );
   return facts(
-    isJob(service) ? `${done} of ${want} done` : `${running} of ${want} running`,
+    isJob(service) ? jobState(service) : service.stopped ? "stopped" : `${running} of ${want} running`,
     mode,
+    service.schedule && `schedule ${service.schedule}`,
     service.nextRun && `next run at ${service.nextRun}`,
     service.stack && `stack ${service.stack}`,
     ...vips,
@@ -106,9 +109,9 @@ function Traffic({ service }: { service: Service }) {
   );
 }
 
-export function ServicePage({ service, rights }: { service: Service; rights: Rights }) {
+export function ServicePage({ service, role }: { service: Service; role?: string }) {
   const { id, name, problem } = service;
-  const detail = usePoll<Detail>(`/api/services/${id}`, service.version).value;
+  const detail = usePoll<Detail>(`/api/services/${id}`, `${service.version} ${role}`).value;
   const usage = useUsage({ service: id });
   return (
     <div class="screen">
@@ -118,18 +121,20 @@ export function ServicePage({ service, rights }: { service: Service; rights: Rig
           <p>{summary(service, detail)}</p>
           <p class="note">{service.image}</p>
         </div>
-        {mayChange(rights, service) && detail && <Actions service={service} detail={detail} />}
+        {detail?.mayChange && <Actions service={service} detail={detail} />}
       </div>
       <div class="state" tabIndex={0}>
         <Problems list={problem ? [{ ...problem, hint: problem.hintAtLogs ?? problem.hint }] : []} />
         <CanaryCard service={service} />
         <UpdateProgress service={service} />
+        <Runs service={service} />
         <TaskTable title="Replicas" tasks={tasksOfService(id)} usage={usage} size={5} />
       </div>
       <Tabs
+        key={Boolean(detail)}
         label="More about this service"
         panels={{
-          Logs: mayReadLogs(rights, service) && <Logs id={id} />,
+          Logs: detail?.mayReadLogs && <Logs id={id} />,
           Traffic: <Traffic service={service} />,
           "Load balancers": <Backends service={service} />,
           Events: <Events about={{ type: "service", name }} />,

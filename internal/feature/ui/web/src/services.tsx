@@ -3,17 +3,19 @@ import { few, search } from "./format";
 import { Table, useSearch, WithCommands } from "./parts";
 import { allServices, isJob, networkName, tasksOfService } from "./store";
 import { Legend, Squares } from "./tasks";
+import { jobState } from "./runs";
 import type { Service } from "./types";
 
 export const NO_SERVICES = "No services. Create one with 'shoal svc create --name web nginx'";
 
 /** How many of a service's replicas run, or are done. */
 export function Ratio({ service }: { service: Service }) {
-  if (service.nextRun) return <span>next run at {service.nextRun}</span>;
+  if (service.stopped) return <span>stopped</span>;
+  if (service.nextRun && service.runs?.[0]?.result !== "failed")
+    return <span>next run at {service.nextRun}</span>;
   return (
     <span class={service.running < service.want ? "ratio short" : "ratio"}>
-      {isJob(service) ? (service.done ?? 0) : service.running} of {service.want}
-      {isJob(service) && " done"}
+      {isJob(service) ? jobState(service) : `${service.running} of ${service.want}`}
     </span>
   );
 }

@@ -4,6 +4,7 @@ import { Listing } from "./listing";
 import { WithCommands } from "./parts";
 import { severity } from "./problems";
 import { isJob, servicesOfStack } from "./store";
+import { jobState } from "./runs";
 import type { Service } from "./types";
 
 interface Stack {
@@ -14,11 +15,11 @@ interface Stack {
 const MOST = 20;
 
 function serviceLine(service: Service) {
-  const { id, name, running, done = 0, want, problem } = service;
+  const { id, name, running, want, problem } = service;
   return (
     <p key={id}>
       <a href={`#/services/${id}`}>{name}</a>{" "}
-      <span class="ratio">{isJob(service) ? `${done} of ${want} done` : `${running} of ${want}`}</span>
+      <span class="ratio">{isJob(service) ? jobState(service) : `${running} of ${want}`}</span>
       {problem && <small class="dim"> {problem.title}</small>}
     </p>
   );

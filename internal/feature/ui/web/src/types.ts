@@ -33,6 +33,10 @@ export interface Service {
   stale?: number;
   done?: number;
   nextRun?: string;
+  schedule?: string;
+  schedulePaused?: boolean;
+  runs?: { at: number; result: string; message?: string }[];
+  stopped?: boolean;
   image?: string;
   ports?: string[];
   networks?: string[];

@@ -122,6 +122,8 @@ func (s *Scope) CheckChange(ch *shoalv1.Change) error {
 		return s.createService(ch.CreateService)
 	case ch.UpdateService != nil:
 		return s.updateService(&shoalv1.UpdateServiceRequest{Ref: ch.UpdateService.Name, Spec: ch.UpdateService})
+	case ch.GetRequest() != nil:
+		return s.updateService(ch.GetRequest())
 	case ch.RemoveService != "":
 		_, err := s.ownService(&ch.RemoveService)
 		return err

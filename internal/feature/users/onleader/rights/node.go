@@ -31,6 +31,17 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 	case *shoalv1.LogsRequest, *shoalv1.KillRequest, *shoalv1.PauseRequest, *shoalv1.ChangesRequest:
 		_, err := s.taskByID(access.TaskOf(r))
 		return err
+	case *shoalv1.ReadLogsRequest:
+		for _, id := range r.GetServices() {
+			v, found := s.st.ServiceByID(id)
+			if !found {
+				return &state.NotFoundError{Kind: "service", Ref: id}
+			}
+			if err := s.mustOwn("service", v.Spec.Name, v.Spec.Labels); err != nil {
+				return err
+			}
+		}
+		return nil
 	case *shoalv1.TopRequest:
 		if !plainTop.MatchString(strings.Join(r.Args, " ")) {
 			return access.Refusal("user %s may give ps only options like -ef or aux", s.user.Name)
@@ -51,6 +62,11 @@ func (s *Scope) CheckOnNode(request any) (err error) {
 		return s.bind(&shoalv1.Mount{Type: spec.MountBind, Source: r.GetPath(), ReadOnly: true}, false)
 	case *shoalv1.ImageLoadRequest: // the node checks the names in the archive
 		return nil
+	case *shoalv1.ImagePartsRequest:
+		if r.GetImage() == "" {
+			return nil
+		}
+		return access.MayName(s.Images(), r.GetImage())
 	case *shoalv1.ImagePullRequest:
 		return s.mayPull(r.Image)
 	case *shoalv1.ImageTagRequest:
