@@ -11,6 +11,7 @@
 //	go run ./internal/tools/bench -endpoints 0,10000
 //	go run ./internal/tools/bench -containers
 //	go run ./internal/tools/bench -volumes
+//	go run ./internal/tools/bench -logs
 //	go run ./internal/tools/bench -failover
 //	go run ./internal/tools/bench -evidence
 //	go run ./internal/tools/bench -multicast
@@ -72,6 +73,7 @@ func main() {
 	page := flag.String("page", "", "write this page from the template and the output of runs in the directory that follows as an argument")
 	onlyContainers := flag.Bool("containers", false, "measure containers alone, beside Docker's if dockerd is installed")
 	onlyVolumes := flag.Bool("volumes", false, "measure the move of a volume alone, beside tar")
+	onlyLogs := flag.Bool("logs", false, "measure the search of a replica's output alone, beside grep")
 	standby := flag.String("standby", "", "measure PostgreSQL with a standby, at these scales of pgbench: 100,1000")
 	onlyFailover := flag.Bool("failover", false, "measure the failover of a floating address alone, beside keepalived")
 	onlyIdle := flag.Bool("idle", false, "measure an idle cluster alone, beside a swarm")
@@ -130,6 +132,8 @@ func main() {
 		err = b.routes()
 	case *onlyVolumes:
 		err = b.volumes()
+	case *onlyLogs:
+		err = b.logs()
 	case *standby != "":
 		err = withCounts(*standby, b.standbys)
 	case *scale != "":

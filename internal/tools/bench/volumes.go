@@ -96,8 +96,8 @@ func (b *bench) awaitErased(node int) error {
 	return fmt.Errorf("node%d doesn't delete its old copy", node)
 }
 
-// writerLab starts two nodes, and the writer on a volume of node1.
-func (b *bench) writerLab() error {
+// boxLab starts two nodes that have busybox as the image box:1. The first has the volume data.
+func (b *bench) boxLab() error {
 	path, err := exec.LookPath("busybox")
 	if err != nil {
 		return err
@@ -122,13 +122,19 @@ func (b *bench) writerLab() error {
 			return err
 		}
 	}
-	if _, err := b.on("node1", "shoal", "volume", "create", "data"); err != nil {
+	_, err = b.on("node1", "shoal", "volume", "create", "data")
+	return err
+}
+
+// writerLab starts two nodes, and the writer on a volume of node1.
+func (b *bench) writerLab() error {
+	if err := b.boxLab(); err != nil {
 		return err
 	}
 	if err := fillVolume(b.volumeDir(1)); err != nil {
 		return err
 	}
-	_, err = b.on("node1", "shoal", "svc", "create", "-q", "--name", "writer", "--update-monitor", "100ms", "--mount", "source=data,target=/data", "box:1", writerProgram)
+	_, err := b.on("node1", "shoal", "svc", "create", "-q", "--name", "writer", "--update-monitor", "100ms", "--mount", "source=data,target=/data", "box:1", writerProgram)
 	return err
 }
 
