@@ -932,6 +932,9 @@ func EditService(s *shoalv1.Service) *Edit {
 
 // LogOptions choose what of the output is passed on.
 //
+//	// Details gives the sink the tasks with their specs, as far as the managers still list them.
+//	Details bool
+//
 //	// go on as more comes
 //	Follow bool
 //

@@ -12,7 +12,7 @@ import (
 // This file checks that users keep to their own stacks (promise 6).
 
 // reads are the actions that all users may do to all objects.
-var reads = []string{"svc inspect", "svc ps", "stack ps", "inspect", "config inspect", "doctor", "events", "audit"}
+var reads = []string{"svc inspect", "svc ps", "stack ps", "stack history", "inspect", "config inspect", "doctor", "events", "audit"}
 
 // trespasses reports whether the step's user must be refused.
 func (t *turn) trespasses() bool {
