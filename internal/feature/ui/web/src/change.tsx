@@ -29,8 +29,10 @@ interface Props {
   children?: ComponentChildren;
 }
 
-/** Milliseconds in which a plan can't be confirmed: its button appears under the pointer of a double click. */
-const READING_TIME = 600;
+/** The second click of a double click confirms nothing, because the plan has only just appeared. */
+function ignoreDoubleClick(event: MouseEvent) {
+  if (event.detail > 1) event.preventDefault();
+}
 
 function PlanText({ plan }: { plan: Plan }) {
   return (
@@ -55,7 +57,6 @@ function ChangeDialog({ label, change, children, onClose }: Props & { onClose: (
   const form = useRef<HTMLFormElement>(null);
   const cancel = useRef<HTMLButtonElement>(null);
   const [planned, setPlanned] = useState<{ change: Change; plan: Plan }>();
-  const [unread, setUnread] = useState(false);
 
   const { submit, busy, error } = useSubmit(async (fields) => {
     if (!planned) {
@@ -63,11 +64,8 @@ function ChangeDialog({ label, change, children, onClose }: Props & { onClose: (
       const plan = await post<Plan>("/api/plan", asked);
       cancel.current?.focus(); // a second Enter confirms nothing unread
       setPlanned({ change: asked, plan });
-      setUnread(true);
-      setTimeout(setUnread, READING_TIME, false);
       return;
     }
-    if (unread) return;
     const { version, image = planned.change.image } = planned.plan;
     try {
       await post("/api/apply", { ...planned.change, version, image });
@@ -92,7 +90,7 @@ function ChangeDialog({ label, change, children, onClose }: Props & { onClose: (
           <button ref={cancel} type="button" onClick={() => dialog.current!.close()}>
             Cancel
           </button>
-          <button class="main" aria-disabled={busy || unread}>
+          <button class="main" aria-disabled={busy} onClick={ignoreDoubleClick}>
             {planned ? label : "Show what will happen"}
           </button>
         </p>

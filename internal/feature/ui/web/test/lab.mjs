@@ -91,7 +91,10 @@ test("a service shows earlier requests, load balancers, logs and events", async 
   await go(page, "Services", "web");
   await sees(section(page, "Replicas"), /\d [kKM]i?B/);
   for (const slot of [1, 2, 3, 4]) await sees(section(page, "Logs"), `web.${slot} serving`);
-  assert.equal(await page.getByRole("searchbox").count(), 0);
+  await page.getByRole("searchbox").fill("absent");
+  await sees(section(page, "Logs"), "No line has that text.");
+  await page.getByRole("searchbox").fill("SERV");
+  await sees(section(page, "Logs"), "web.4 serving");
   await tab(page, "Load balancers");
   await sees(section(page, "Load balancers"), "node1, node2, node3, node4, node5");
   await sees(section(page, "Load balancers"), /web\.1 .* web\.4 /);
@@ -159,6 +162,9 @@ test("the keyboard alone finds and scales a service", async () => {
   };
   await plan(0);
   await sees(dialog, "all connections to this service are refused");
+  await button(dialog, "Scale").hover();
+  await page.mouse.down({ clickCount: 2 }); // the second half of a double click, which must not scale
+  await page.mouse.up({ clickCount: 2 });
   await keyboard.press("Escape");
   await dialog.waitFor({ state: "detached" });
   await plan(3);
