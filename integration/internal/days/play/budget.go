@@ -51,8 +51,9 @@ func (t *turn) checkUndisturbed() {
 
 // budget returns how many replicas the settings of updates and rollbacks allow to be missing.
 func (v service) budget() (most int) {
+	alwaysStopsFirst := v.role() != plan.Stateless || v.GetStable() || v.GetSpec().GetTask().GetSingleWriter()
 	for _, c := range []*shoalv1.UpdateConfig{v.GetSpec().GetUpdate(), v.GetSpec().GetRollback()} {
-		if c.GetOrder() == "stop-first" || v.role() != plan.Stateless || v.GetStable() {
+		if c.GetOrder() == "stop-first" || alwaysStopsFirst {
 			most = max(most, 1, int(c.GetParallelism()))
 		}
 	}
