@@ -114,18 +114,19 @@ func (c *Client) BestStandby(ctx context.Context, volume, from string) (best *sh
 		if len(all) == 0 {
 			return true, fmt.Errorf("volume %s has no standby: see 'shoal volume ls --all-nodes', or restore a backup", volume)
 		}
-		silent := false
+		unsettled := false
 		for _, sb := range all {
 			if sb.GetFrom() != all[0].GetFrom() {
 				return true, fmt.Errorf("volume %s has a standby of %s and one of %s: choose with --from", volume, all[0].GetFromName(), sb.GetFromName())
 			}
 			usable := sb.GetReady() && sb.GetToAway() == ""
-			silent = silent || usable && !HasAge(sb)
+			// The leader may have yet to get the node's report, or to store that the first copy is complete.
+			unsettled = unsettled || sb.GetToAway() == "" && sb.GetReady() != HasAge(sb)
 			if newer := best == nil || StandbyAge(sb) < StandbyAge(best); usable && HasAge(sb) && newer {
 				best = sb
 			}
 		}
-		if silent && time.Since(began) < reportWait {
+		if unsettled && time.Since(began) < reportWait {
 			best = nil
 			return false, nil
 		}
