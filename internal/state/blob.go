@@ -185,7 +185,10 @@ func (c Command) releasesBlobs() bool {
 			}
 		}
 	}
-	return c.JudgeCanary != nil && c.JudgeCanary.Verdict != "" || c.NoteDeploy != nil || c.ChangeHistory != nil ||
+	if c.ChangeHistory != nil {
+		return true
+	}
+	return c.JudgeCanary != nil && c.JudgeCanary.Verdict != "" || c.NoteDeploy != nil ||
 		c.ReplaceBlob != nil || c.UpdateService != nil || c.RemoveService != nil || c.StopTask != nil || c.RemoveNode != nil
 }
 

@@ -28,7 +28,10 @@ func (s *State) settle(now int64) {
 // Replaces returns how many replicas of a service the scheduler is going to replace, or how many tasks of a job's former run.
 func (s *State) Replaces(serviceID string) int {
 	v := s.services[serviceID]
-	if v == nil || v.Update.Paused() || v.Restored || v.Stopped {
+	if v == nil || v.Update.Paused() {
+		return 0
+	}
+	if v.Restored || v.Stopped {
 		return 0
 	}
 	return s.Stale(serviceID)
@@ -60,9 +63,11 @@ func (s *State) TryService(ref string, now int64) (e Effects) {
 	}
 	before, seq := slots(), s.seq
 	e.Policy = policy(v)
-	stale := map[int]bool{}
+	stale, replaces := map[int]bool{}, s.Replaces(v.ID) > 0
 	for _, t := range v.tasks {
-		stale[t.Slot] = stale[t.Slot] || holds(t) && t.rev != v.rev && s.Replaces(v.ID) > 0
+		if replaces && holds(t) && t.rev != v.rev {
+			stale[t.Slot] = true
+		}
 	}
 	s.settle(now)
 	after := slots()
@@ -105,7 +110,8 @@ func (s *State) TryNode(ref string, now int64) map[string]string {
 	}
 	var tasks []*task
 	for _, t := range n.tasks {
-		if wanted(t) && t.Live() && (t.Service == "" || !keeps(n)) {
+		concerned := t.Service == "" || !keeps(n)
+		if wanted(t) && t.Live() && concerned {
 			tasks = append(tasks, t)
 		}
 	}

@@ -31,7 +31,8 @@ func (s *State) haltOrResume(v *service, c *UpdateService) Result {
 
 // keepPaused undoes that a command which has only scaled a service has continued its update. was is the service before.
 func (s *State) keepPaused(v *service, was spec.Service, c *UpdateService) {
-	if s.rules < levels.V1_2 || !was.Update.Paused() || c.Resume || c.Rollback {
+	continues := c.Resume || c.Rollback
+	if s.rules < levels.V1_2 || !was.Update.Paused() || continues {
 		return
 	}
 	scaled := c.Replicas != nil || was.Spec.Replicas != v.Spec.Replicas

@@ -223,7 +223,8 @@ func (s *State) runsWell(v *service, now int64, hurry bool) bool {
 		return done >= total
 	}
 	undecided := v.Canary.Active() && (v.Canary.Auto > 0 || v.Canary.State == spec.CanaryStarting)
-	if s.Stale(v.ID) > 0 || !hurry && (v.Update.Active() || undecided) {
+	watched := v.Update.Active() || undecided
+	if s.Stale(v.ID) > 0 || !hurry && watched {
 		return false
 	}
 	well := 0
@@ -236,7 +237,8 @@ func (s *State) runsWell(v *service, now int64, hurry bool) bool {
 		}
 		healthy := t.Status.Health != spec.HealthUnhealthy && t.Status.Health != spec.HealthStarting
 		steady := running(t) && healthy && now-t.started >= least
-		if wanted(t) && (steady || t.done(v) && !v.Spec.Restarts(spec.TaskComplete)) {
+		finished := t.done(v) && !v.Spec.Restarts(spec.TaskComplete)
+		if wanted(t) && (steady || finished) {
 			well++
 		}
 	}

@@ -96,7 +96,8 @@ func (s *State) LeftOneOffs(before int64) (ids []string) {
 		}
 		busy := v.Created > before
 		for _, t := range v.tasks {
-			busy = busy || t.Live() && t.Node != "" || t.ended > before
+			runs := t.Live() && t.Node != ""
+			busy = busy || runs || t.ended > before
 		}
 		if !busy {
 			ids = append(ids, v.ID)

@@ -29,7 +29,8 @@ func (c *Client) Logs(ctx context.Context, services []*shoalv1.Service, o LogOpt
 		return err
 	}
 	// The last lines are those of the tasks that the managers list.
-	stored := o.Tail == 0 || o.Tail > 0 && (pattern != nil || !o.Since.IsZero())
+	filtered := pattern != nil || !o.Since.IsZero()
+	stored := o.Tail == 0 || o.Tail > 0 && filtered
 	var after map[string]int64
 	if stored {
 		after, err = c.readLogs(ctx, services, o, s)

@@ -193,7 +193,8 @@ func newPlan(ctx context.Context, c *client.Client, o *Objects, s Settings) (*Pl
 	asked := o
 	p.again = func(ctx context.Context) (*Plan, error) { return NewPlan(ctx, c, asked, s) }
 	if p.recorded() && p.level >= levels.V1_2 {
-		if _, p.version, err = p.lastDeploy(ctx); err != nil {
+		_, p.version, err = p.lastDeploy(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}

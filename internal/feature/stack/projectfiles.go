@@ -186,10 +186,11 @@ func (m *localMount) mayCreate(global bool) bool {
 func (m *localMount) missing(nodes []string) error {
 	how := fmt.Sprintf("copy it there, or build it into the image: a deploy sends a directory only with up to %d files of %d MiB together, "+
 		"which all may read, and no other mount inside it", maxSentFiles, maxSentBytes>>20)
+	unsentDir := m.info.IsDir() && !m.shipped
 	switch {
-	case m.info.IsDir() && !m.shipped && m.project && !m.ReadOnly:
+	case unsentDir && m.project && !m.ReadOnly:
 		how = "add ':ro' to the mount, so that the deploy sends it, or copy it there, or create an empty directory there to start without its files"
-	case m.info.IsDir() && !m.shipped:
+	case unsentDir:
 		how = "copy it there, or create an empty directory there to start without its files"
 	case !m.info.IsDir() && m.project && !m.ReadOnly:
 		how = "add ':ro' to the mount, so that the deploy sends it, or copy it there"

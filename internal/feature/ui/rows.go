@@ -157,7 +157,8 @@ func toService(s *shoalv1.Service) serviceRow {
 		r.Want, r.Done = int(s.ToComplete), int(s.Completed)
 	}
 	r.Schedule, r.Stopped = prose.Short(sp.GetSchedule()), s.GetStopped()
-	r.SchedulePaused = r.Schedule != "" && (sp.GetSchedulePaused() || sp.GetMode() == spec.ModeReplicatedJob && sp.GetReplicas() == 0)
+	scaledToZero := sp.GetMode() == spec.ModeReplicatedJob && sp.GetReplicas() == 0
+	r.SchedulePaused = r.Schedule != "" && (sp.GetSchedulePaused() || scaledToZero)
 	for _, run := range s.GetRuns().GetLast() {
 		r.Runs = append(r.Runs, runRow{run.GetStartedMs(), run.GetResult(), prose.Short(run.GetMessage())})
 	}

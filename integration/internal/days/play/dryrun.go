@@ -39,7 +39,8 @@ func (t *turn) checkPlan() {
 		t.want(name, "planned to be new", was.Service == nil, ch.Action == stack.Create)
 		t.want(name, "planned to go", is.Service == nil, ch.Action == stack.Remove)
 		runsOnce := spec.ServiceSpec{Mode: is.GetSpec().GetMode()}.Job()
-		if was.Service != nil && is.Service != nil && !runsOnce && !was.short() {
+		stays := was.Service != nil && is.Service != nil
+		if stays && !runsOnce && !was.short() {
 			t.want(name, "planned to replace tasks", replaced(was.tasks, is.tasks), ch.ReplacesTasks && len(is.tasks) > 0)
 		}
 	}

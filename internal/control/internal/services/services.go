@@ -77,7 +77,8 @@ func (s *Services) UpdateService(ctx context.Context, req *shoalv1.UpdateService
 	if err != nil {
 		return nil, err
 	}
-	changes := cmd.Spec != nil || cmd.Replicas != nil || cmd.Rollback || cmd.Canary != nil
+	edits := cmd.Spec != nil || cmd.Replicas != nil
+	changes := edits || cmd.Rollback || cmd.Canary != nil
 	var before state.Forecast
 	var unmoved string
 	var was spec.Service

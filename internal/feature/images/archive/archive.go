@@ -110,7 +110,8 @@ func (a *Archive) Images() (out []Image, err error) {
 	for _, m := range listed {
 		var config ocispec.Image
 		image := Image{Names: m.RepoTags}
-		if image.config, err = a.document(m.Config, &config); err != nil {
+		image.config, err = a.document(m.Config, &config)
+		if err != nil {
 			return nil, err
 		}
 		if len(config.RootFS.DiffIDs) != len(m.Layers) {
@@ -134,7 +135,8 @@ var compressions = [][]byte{{0x1f, 0x8b, 0x08}, {0x28, 0xb5, 0x2f, 0xfd}}
 
 // layer reads only a compressed layer whose name lacks its digest. That of another is in the image's configuration.
 func (a *Archive) layer(name string, plain digest.Digest) (l layer, err error) {
-	if l.data, err = a.file(name); err != nil {
+	l.data, err = a.file(name)
+	if err != nil {
 		return l, err
 	}
 	head := make([]byte, 4)

@@ -64,7 +64,8 @@ func (s *Shipper) Ship(ctx context.Context, image Image, nodes []*shoalv1.NodeIn
 		return "", fmt.Errorf("image %s has a digest, so no build can be it: give it a tag", image.Name)
 	}
 	if s.builder == "" {
-		if s.builder, err = findBuilder(ctx); err != nil {
+		s.builder, err = findBuilder(ctx)
+		if err != nil {
 			return "", err
 		}
 	}
@@ -135,7 +136,8 @@ func readyFor(platform string, nodes []*shoalv1.NodeInfo) []*shoalv1.NodeInfo {
 // when the variant is sent.
 func (s *Shipper) make(ctx context.Context, j job, name string, has *shoalv1.ImagePartsResponse, v *variant) (done func(), err error) {
 	done = func() {}
-	if j.dir, err = os.MkdirTemp("", "shoal-build-*"); err != nil {
+	j.dir, err = os.MkdirTemp("", "shoal-build-*")
+	if err != nil {
 		return done, err
 	}
 	defer os.RemoveAll(j.dir)

@@ -146,7 +146,9 @@ func (d diagnosis) failing() *Problem {
 	job := spec.ServiceSpec{Mode: d.GetSpec().GetMode()}.Job()
 	ended := func(t *shoalv1.Task) bool {
 		rebooted := causeof.Task(t).Code == cause.NodeRestarted // that is no fault of its program
-		return t.Revision == d.Revision && !rebooted && (crashed(t) || !job && inState(t, spec.TaskComplete) && t.Desired == spec.DesiredRunning)
+		quit := !job && inState(t, spec.TaskComplete) && t.GetDesired() == spec.DesiredRunning
+		failed := crashed(t) || quit
+		return t.GetRevision() == d.GetRevision() && !rebooted && failed
 	}
 	failures, alive, recovered := map[Place]int{}, map[Place]bool{}, map[Place]bool{}
 	for _, t := range d.tasks {

@@ -117,7 +117,9 @@ func (r *reader) longMount(item any, dir string) ([]any, error) {
 		}
 	}
 	// Compose leaves its default out, also where that is all of the mapping.
-	if bind := mapAt(item, "bind"); bind != nil && bind["create_host_path"] == nil && (r.compose != nil || len(bind) == 0) {
+	bind := mapAt(item, "bind")
+	unsaid := bind != nil && bind["create_host_path"] == nil
+	if unsaid && (r.compose != nil || len(bind) == 0) {
 		bind["create_host_path"] = true
 	}
 	source := textAt(item, "source")
