@@ -87,7 +87,7 @@ suite_full() {
   case ${1:-} in
     '') passes=$(scripts/changed --tree);;
     rest)
-      names=$(cd integration/scenarios/testdata && grep -Lw docker -- *.txtar | sed 's/\.txtar$//' | xargs)
+      names=$(cd integration/scenarios/testdata && grep -LwE 'docker|restic' -- *.txtar | sed 's/\.txtar$//' | xargs)
       skip_e2e=$(quick_lab_tests) skip_scenarios="^TestStacksOfManual\$|^TestScenarios\$/$(matching "$names")"
       without=$(race_packages; unit_packages | grep -vxF -e "$(quick_omits; packages_with 'needtest\.Programs\(')");;
     *) echo "test: unknown part full:$1: use rest" >&2; return 1;;

@@ -39,4 +39,4 @@ func runScenarios(t *testing.T, dir string) {
 }
 
 // callsProgram matches a line that runs a program which a machine may lack, by itself or through another verb.
-var callsProgram = regexp.MustCompile(`(?m)^(?:! )?(?:(?:await|exec|exits|lose-answer|refuses|step) (?:.* )?)?(docker|curl) `)
+var callsProgram = regexp.MustCompile(`(?m)^(?:! )?(?:(?:await|exec|exits|lose-answer|refuses|step) (?:.* )?)?(docker|curl|restic) `)

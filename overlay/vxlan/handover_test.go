@@ -89,7 +89,7 @@ func (o *owning) sh(script string) string {
 func (o *owning) state() string {
 	o.Helper()
 	return o.sh(`{ ip -o link | grep -o '^[0-9]*: [^:]*\|[<,]UP\|mtu [0-9]*\|ether [^ ]*\|master [^ ]*'; ip -o addr show scope global; ip -4 route; ip -6 route show proto 83
-		ip rule; ip neigh show nud permanent; tc qdisc show dev lo; nft list ruleset; } | sed 's/ linkdown//'`)
+		ip rule; ip neigh show nud permanent | sort; tc qdisc show dev lo; nft list ruleset; } | sed 's/ linkdown//'`)
 }
 
 // TestHandover: whatever a task does to a namespace that it owns stays, from the first moment on.

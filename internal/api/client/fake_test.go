@@ -24,9 +24,10 @@ import (
 type fakeAgent struct {
 	rpc.UnimplementedControlHandler
 	rpc.UnimplementedNodeHandler
-	t      *testing.T
-	socket string
-	srv    *http.Server
+	t        *testing.T
+	socket   string
+	srv      *http.Server
+	listener net.Listener
 
 	leader rpc.ControlHandler
 
@@ -66,7 +67,7 @@ func (a *fakeAgent) start() {
 	p.SetUnencryptedHTTP2(true)
 	srv := &http.Server{Handler: mux, Protocols: p}
 	a.mu.Lock()
-	a.srv = srv
+	a.srv, a.listener = srv, ln
 	a.mu.Unlock()
 	go func() { _ = srv.Serve(ln) }() // ends with stop
 }
@@ -74,9 +75,10 @@ func (a *fakeAgent) start() {
 // stop ends it as kill -9 does: every connection is cut.
 func (a *fakeAgent) stop() {
 	a.mu.Lock()
-	srv := a.srv
+	srv, ln := a.srv, a.listener
 	a.mu.Unlock()
 	srv.Close()
+	_ = ln.Close() // the server may not have begun to serve it
 }
 
 // do changes what there is.
