@@ -64,16 +64,17 @@ func (s *Server) try(ctx context.Context, p *plan, ch *shoalv1.Change) (*shoalv1
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range resp.GetResults() {
-		if r.GetCode() != 0 {
-			return nil, connect.NewError(connect.Code(r.GetCode()), errors.New(r.GetError()))
-		}
-		for _, w := range r.GetWarnings() {
-			p.Warnings = append(p.Warnings, prose.Sentence(w))
-		}
-		return r.GetEffects(), nil
+	if len(resp.GetResults()) == 0 {
+		return nil, errors.New("the managers have given no plan")
 	}
-	return nil, errors.New("the managers have given no plan")
+	r := resp.GetResults()[0]
+	if r.GetCode() != 0 {
+		return nil, connect.NewError(connect.Code(r.GetCode()), errors.New(r.GetError()))
+	}
+	for _, w := range r.GetWarnings() {
+		p.Warnings = append(p.Warnings, prose.Sentence(w))
+	}
+	return r.GetEffects(), nil
 }
 
 func (p *plan) scale(svc *shoalv1.Service, to *int32) error {
