@@ -28,10 +28,7 @@ func (s *State) settle(now int64) {
 // Replaces returns how many replicas of a service the scheduler is going to replace, or how many tasks of a job's former run.
 func (s *State) Replaces(serviceID string) int {
 	v := s.services[serviceID]
-	if v == nil || v.Update.Paused() {
-		return 0
-	}
-	if v.Restored || v.Stopped {
+	if v == nil || v.Update.Paused() || v.dormant() {
 		return 0
 	}
 	return s.Stale(serviceID)

@@ -214,7 +214,7 @@ func updateFailure(v *service, own bool) string {
 
 // runsWell reports whether a job has completed, or all replicas of a service run its spec.
 func (s *State) runsWell(v *service, now int64, hurry bool) bool {
-	idle := v.Restored || v.Stopped || v.Spec.Scheduled()
+	idle := v.dormant() || v.Spec.Scheduled()
 	if idle || v.Spec.Attaches() || v.Spec.HasBackends() {
 		return true
 	}

@@ -189,7 +189,7 @@ func (g global) needs(s *State, v *service, slot int) bool {
 // that is there for it; of a job, as many as may run at once of those that are not done.
 func (s *State) Desired(serviceID string) int {
 	v := s.services[serviceID]
-	if v == nil || v.Restored || v.Stopped {
+	if v == nil || v.dormant() {
 		return 0
 	}
 	if v.Spec.Job() {

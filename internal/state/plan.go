@@ -174,7 +174,7 @@ func (p *planner) service(v *service) {
 	for i := range p.slots {
 		p.slots[i].asleep = sv.mode.asleep(p, &p.slots[i])
 	}
-	if v.Restored || v.Stopped {
+	if v.dormant() {
 		p.endRun(sv)
 		p.completeUpdate(sv)
 		return

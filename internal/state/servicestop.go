@@ -105,3 +105,6 @@ func (s *State) LeftOneOffs(before int64) (ids []string) {
 	}
 	return ids
 }
+
+// dormant reports whether a service wants no tasks: a user has stopped it, or a rollback has restored a job without a run.
+func (v *service) dormant() bool { return v.Restored || v.Stopped }
